@@ -1,5 +1,6 @@
 //! Administrative requests and their results, one module per feature.
 
+mod archive;
 mod audit;
 mod clock;
 mod configure;
@@ -14,6 +15,7 @@ mod server;
 mod stalls;
 mod transactions;
 
+pub use archive::BackupArchive;
 pub use connections::ConnectionFilter;
 pub use foreign::TransactionName;
 pub use messages::{FoundMessage, MessageSearch, SearchPage};

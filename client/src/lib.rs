@@ -103,8 +103,8 @@ pub mod worker;
 mod xa;
 
 pub use admin::{
-    ConnectionFilter, Fate, Force, FoundMessage, MessageSearch, QueueMoved, QueueSettings, Resolution, SearchPage,
-    Stall, TransactionFilter, TransactionName,
+    BackupArchive, ConnectionFilter, Fate, Force, FoundMessage, MessageSearch, QueueMoved, QueueSettings, Resolution,
+    SearchPage, Stall, TransactionFilter, TransactionName,
 };
 pub use chain::{Chain, Follower, Prefetch};
 pub use delegated::Delegated;

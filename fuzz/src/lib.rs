@@ -7,6 +7,7 @@
 
 mod again;
 pub mod amqp;
+pub mod archive;
 pub mod certificate;
 pub mod definitions;
 pub mod directory;
@@ -47,6 +48,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "log_recovery", check: log_recovery::check, mutations: 10_000 },
     Target { name: "log_entry", check: log_entry::check, mutations: 100_000 },
     Target { name: "wire", check: wire::check, mutations: 100_000 },
+    Target { name: "archive", check: archive::check, mutations: 10_000 },
     Target { name: "raft", check: raft::check, mutations: 100_000 },
     Target { name: "discovery", check: discovery::check, mutations: 30_000 },
     Target { name: "directory", check: directory::check, mutations: 30_000 },

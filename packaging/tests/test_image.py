@@ -62,6 +62,23 @@ def test_the_volume_may_belong_to_root(
     keeps_a_message(server_of(minimal, network, volume, user, group))
 
 
+def test_the_minimal_variant_backs_up_and_restores_alone(minimal: Image, network: Network, tmp_path: Path) -> None:
+    volume = minimal.new_volume(tmp_path / "volume", "/var/lib/handfast")
+    server = server_of(minimal, network, volume)
+    archive = "--archive /var/lib/handfast/backup.tar"
+    server.start()
+    wait_until("the server is ready", lambda: server.exec("handfast", "health").returncode == 0)
+    restore = f"restore {archive} --data /var/lib/handfast/restored"
+    for command in ["queue create orders", "send orders kept", f"backup {archive}", restore]:
+        output(server.exec("handfast", *command.split()))
+    server.stop()
+    (volume / "data").rename(tmp_path / "lost")
+    (volume / "restored").rename(volume / "data")
+    server.start()
+    wait_until("the restored server is ready", lambda: server.exec("handfast", "health").returncode == 0)
+    assert output(server.exec("handfast", "receive", "orders")) == "kept\n"
+
+
 def test_the_odbc_variant_has_a_shell_and_the_driver_manager(odbc: Image, network: Network, tmp_path: Path) -> None:
     server = server_of(odbc, network, odbc.new_volume(tmp_path / "volume", "/var/lib/handfast"))
     server.start()

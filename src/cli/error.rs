@@ -15,6 +15,7 @@ use super::send_many::ImportFailed;
 use crate::server::ServeError;
 use handfast_server::cluster::recover::RecoverError;
 use handfast_server::net::refusals::TOO_MANY_CONNECTIONS;
+use handfast_server::storage::restore::RestoreError;
 
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -58,9 +59,17 @@ pub enum CommandError {
     Demo(DemoError),
     #[error(
         "the server wrote the backup to {directory}, but that directory is visible only to the server (a service has \
-         a private /tmp); use a directory such as /var/lib/handfast/backup-1"
+         a private /tmp); use a directory such as /var/lib/handfast/backup-1, or use --archive"
     )]
     BackupElsewhere { directory: String },
+    #[error("{0}")]
+    ArchiveUsage(&'static str),
+    #[error("cannot {action} {path}: {cause}")]
+    Archive { action: &'static str, path: String, cause: io::Error },
+    #[error("the backup was interrupted")]
+    BackupInterrupted,
+    #[error(transparent)]
+    Restore(#[from] Box<RestoreError>),
     #[error("no default data directory: neither XDG_DATA_HOME nor HOME is set; specify one with --data DIR")]
     NoDataDirectory,
     #[error("unknown environment variable {name}; did you mean {meant}?")]
@@ -152,6 +161,7 @@ impl CommandError {
                 | CommandError::BadPlan(_)
                 | CommandError::ReportDirectory { .. }
                 | CommandError::NoDatabase
+                | CommandError::ArchiveUsage(_)
                 | CommandError::NothingToSet { .. }
                 | CommandError::Form(_)
                 | CommandError::Directory(_)

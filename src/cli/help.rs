@@ -7,7 +7,7 @@ const GROUPS: [(&str, &[&str]); 8] = [
     ("Everyday", &["serve", "status", "console", "queue", "send", "receive", "peek", "dead-letter"]),
     ("Set up an application", &["resource", "definitions", "trigger", "subscribe", "unsubscribe"]),
     ("Work with single messages", &["find", "request", "cancel", "remove"]),
-    ("Operate a server", &["health", "backup", "transaction", "connection", "clock"]),
+    ("Operate a server", &["health", "backup", "restore", "transaction", "connection", "clock"]),
     ("Control access", &["user", "keypair", "audit"]),
     ("Connect servers", &["member", "remote", "directory", "machine", "site", "route"]),
     ("Try and test", &["demo", "crash-test", "crash-points", "bench"]),

@@ -4,6 +4,7 @@
 //! arm to `Command::run`, and its name to a group in `help`. The output of `--output json` is a stable interface,
 //! described in `docs/reference/json.md`.
 
+mod archive_file;
 mod audit;
 mod backup;
 mod bench;
@@ -54,6 +55,7 @@ mod remote;
 mod remove;
 mod request;
 mod resource;
+mod restore;
 mod rights;
 mod route;
 mod send;
@@ -168,6 +170,8 @@ enum Command {
     Console(console::Args),
     /// Back up a running server
     Backup(backup::Args),
+    /// Unpack the archive of a backup into an empty data directory
+    Restore(restore::Args),
     /// Confirm a jump of the server's clock, or repair a log whose time is ahead
     Clock(clock::Args),
     /// Measure a running server's throughput and latency
@@ -217,7 +221,8 @@ impl Command {
             Command::Health(args) => args.run(options),
             Command::Console(args) => options.block_on(args.run(options)),
             Command::Clock(args) => options.block_on(args.run(options)),
-            Command::Backup(args) => options.block_on(args.run(options)),
+            Command::Backup(args) => args.run(options),
+            Command::Restore(args) => args.run(options),
             Command::Bench(args) => args.run(options),
             Command::Completions(args) => args.run(),
             Command::ManPages(args) => args.run(),

@@ -1,9 +1,14 @@
 //! A progress bar for long work, on standard error if that is a terminal.
 
 use std::io::IsTerminal;
+use std::time::{Duration, Instant};
 
+use handfast_protocol::show_byte_count;
 use indicatif::{ProgressBar, ProgressStyle};
 
+use super::output::print_note;
+
+const NOTED_EVERY: Duration = Duration::from_secs(10);
 const BAR_TEMPLATE: &str = "{bar:30} {percent:>3}%  {msg}  {elapsed}";
 const SPINNER_TEMPLATE: &str = "{spinner} {bytes}  {msg}  {elapsed}";
 
@@ -63,6 +68,31 @@ impl Progress {
 impl Drop for Progress {
     fn drop(&mut self) {
         self.bar.finish_and_clear();
+    }
+}
+
+/// The progress of a copy that often runs unattended. Without a terminal, it prints a line now and then.
+#[derive(Debug)]
+pub struct Transfer {
+    progress: Progress,
+    total: Option<u64>,
+    done: u64,
+    noted: Instant,
+}
+
+impl Transfer {
+    pub fn of_bytes(total: Option<u64>) -> Transfer {
+        Transfer { progress: Progress::of_bytes(total), total, done: 0, noted: Instant::now() }
+    }
+
+    pub fn advance(&mut self, bytes: usize) {
+        self.done += bytes as u64;
+        let of = self.total.map(|total| format!("of {} ", show_byte_count(total))).unwrap_or_default();
+        if self.progress.is_hidden() && self.noted.elapsed() >= NOTED_EVERY {
+            print_note(&format!("{} {of}copied", show_byte_count(self.done)));
+            self.noted = Instant::now();
+        }
+        self.progress.set(self.done, of);
     }
 }
 

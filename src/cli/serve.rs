@@ -93,6 +93,9 @@ pub struct Common {
     /// Unencrypted private key for --certificate; both files are reloaded when they change
     #[arg(long, env = "HANDFAST_CERTIFICATE_KEY", value_name = "FILE", requires = "certificate")]
     pub certificate_key: Option<PathBuf>,
+    /// Let administrators export the private key of the built-in CA, with `handfast backup --with-ca`
+    #[arg(long, env = "HANDFAST_ALLOW_CA_EXPORT")]
+    pub allow_ca_export: bool,
     /// CA certificates for verifying client certificates, in PEM or DER; see `handfast user certificate`
     #[arg(long, env = "HANDFAST_CLIENT_CA", value_name = "FILE")]
     pub client_ca: Option<PathBuf>,
@@ -181,6 +184,7 @@ fn reserve_bytes(text: &str) -> Result<u64, String> {
 impl Common {
     fn onto(self, builder: ServerBuilder) -> ServerBuilder {
         let mut builder = builder.host_names(self.host_names).election_timeout(self.election_timeout);
+        builder = builder.allow_ca_export(self.allow_ca_export);
         builder = self.member_name.into_iter().fold(builder, ServerBuilder::member_name);
         builder = self.member_address.into_iter().fold(builder, ServerBuilder::member_address);
         if let Some((members, secret_file)) = self.cluster.zip(self.cluster_secret_file) {

@@ -18,6 +18,7 @@ pub struct ServerBuilder {
     pub(super) advertised: Option<PublicAddress>,
     pub(super) certificate: Option<(PathBuf, PathBuf)>,
     pub(super) client_authority: Option<PathBuf>,
+    pub(super) allows_ca_export: bool,
     pub(super) socket: Option<PathBuf>,
     pub(super) first_user: Option<FirstUser>,
     pub(super) name: Option<RemoteName>,
@@ -75,6 +76,13 @@ impl ServerBuilder {
     #[must_use]
     pub fn client_authority(mut self, file: PathBuf) -> ServerBuilder {
         self.client_authority = Some(file);
+        self
+    }
+
+    /// Lets administrators include the private key of the built-in CA in a backup.
+    #[must_use]
+    pub fn allow_ca_export(mut self, is_allowed: bool) -> ServerBuilder {
+        self.allows_ca_export = is_allowed;
         self
     }
 

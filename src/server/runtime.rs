@@ -33,6 +33,7 @@ use handfast_server::rpc::session::{SessionIdentity, Sessions};
 use handfast_server::rpc::unary::{AdminService, Service};
 use handfast_server::runtime::core_thread::{self, Core, Effects, Input};
 use handfast_server::runtime::proposer::{Applied, CoreStateMachine};
+use handfast_server::storage::backup_stream::BackupStreams;
 use handfast_server::storage::clock_file;
 use handfast_server::storage::data_directory::DataDirectory;
 use handfast_server::storage::flush::{FlushFailed, flush};
@@ -106,6 +107,8 @@ impl Runtime {
             cluster,
             machines: Arc::clone(&machines),
             store: flusher,
+            backup_streams: BackupStreams::new(&profile.data, settings.allows_ca_export),
+            data: profile.data.clone(),
             directories: [directory.log(), directory.store()],
             reserve: options.reserve,
             sessions: Arc::default(),

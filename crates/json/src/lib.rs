@@ -17,7 +17,7 @@
 //! - The directory: [`DirectoryRecord`], [`MachineRecord`], [`SiteRecord`], [`PublicQueueRecord`], [`RouteRecord`],
 //!   [`InvitationRecord`], [`DirectoryChanged`]
 //! - Transactions: [`TransactionRecord`], [`TransactionOutcome`], [`TransactionResolved`]
-//! - The server: [`StatusRecord`], [`BackupRecord`], [`ConsoleOpened`]
+//! - The server: [`StatusRecord`], [`BackupRecord`], [`ArchiveRecord`], [`ConsoleOpened`]
 //! - The audit log: [`AuditEntryRecord`]
 //! - Definitions: [`DefinitionsApplied`], [`ChangeRecord`]
 //! - Clusters: [`MemberRecord`], [`MemberChanged`], [`MembersCompared`], [`MemberRecovered`]
@@ -63,7 +63,7 @@ pub use queue::{
 pub use remote::{RemoteChanged, RemoteRecord};
 pub use resource::{FindingRecord, ResourceChanged, ResourceRecord};
 pub use sending::{ImportPreview, MessageCancelled, MessageSent, MessagesImported, PreviewRecord, ReachRecord};
-pub use server::{BackupRecord, ClockChanged, ConsoleOpened, GaugeRecord, StatusRecord};
+pub use server::{ArchiveRecord, BackupRecord, ClockChanged, ConsoleOpened, GaugeRecord, StatusRecord};
 pub use stall::{StallRecord, StalledRejected};
 pub use subscription::{SubscriptionChanged, SubscriptionRecord};
 pub use transaction::{TransactionOutcome, TransactionRecord, TransactionResolved};

@@ -87,3 +87,11 @@ impl<'a> BackupRecord<'a> {
         BackupRecord { directory, bytes: view.bytes, up_to: view.up_to.to_string() }
     }
 }
+
+/// A backup that was streamed. `archive` is its file, or `-`.
+#[derive(Debug, Serialize)]
+pub struct ArchiveRecord<'a> {
+    pub archive: &'a str,
+    pub bytes: u64,
+    pub up_to: String,
+}

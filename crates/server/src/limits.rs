@@ -325,6 +325,19 @@ pub const RELAYS_BROKEN_WITHIN: Duration = Duration::from_secs(2);
 /// The interval of a cluster's heartbeats to its clients, who give up after three (P75).
 pub const CLUSTER_HEARTBEAT: Duration = Duration::from_millis(500);
 
+/// A backup is streamed in parts of this size, at a rate that leaves the disk and the processors to the commits.
+pub const ARCHIVE_PART_BYTES: usize = 1 << 20;
+pub const ARCHIVE_PART_EVERY: Duration = Duration::from_millis(16);
+
+/// A stream is given up if its client reads no part for this long, because its hard links hold disk space.
+pub const ARCHIVE_STALLED_AFTER: Duration = Duration::from_secs(300);
+
+/// How long a stream waits for the previous one, whose client may just have gone.
+pub const ARCHIVE_TURN_WITHIN: Duration = Duration::from_secs(5);
+
+/// The files of an archive, whose checksums a restore keeps in memory.
+pub const ARCHIVE_FILES_MAX: usize = 200_000;
+
 /// How long a follower's backup waits until the follower has caught up.
 pub const CATCH_UP_WITHIN: Duration = Duration::from_secs(60);
 

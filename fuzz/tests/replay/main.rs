@@ -53,6 +53,11 @@ fn wire() {
 }
 
 #[test]
+fn archive() {
+    replay("archive");
+}
+
+#[test]
 fn raft() {
     replay("raft");
 }

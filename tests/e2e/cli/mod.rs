@@ -2,6 +2,7 @@
 
 mod acknowledgments;
 mod alert_rules;
+mod archive;
 mod backup;
 mod browser;
 mod compatibility;

@@ -40,6 +40,7 @@ fn help_and_version_are_there_for_every_command() {
         "find",
         "remove",
         "backup",
+        "restore",
         "clock",
         "demo",
         "completions",

@@ -11,6 +11,7 @@
 
 mod amqp;
 mod backlog;
+mod backup;
 mod cluster;
 mod crowd;
 mod journal;

@@ -1,7 +1,6 @@
 //! Records backups in the audit log. Only the leader can, and a follower makes its backups itself (P76).
 
 use std::io;
-use std::path::Path;
 
 use bytes::Bytes;
 use handfast_protocol::{AuditAction, UserId};
@@ -19,7 +18,7 @@ use crate::runtime::core_thread::Core;
 
 impl Cluster {
     /// Returns when the record is durable.
-    pub(crate) async fn record_backup(&self, by: &Principal, directory: &Path) -> io::Result<()> {
+    pub(crate) async fn record_backup(&self, by: &Principal, object: &str) -> io::Result<()> {
         // An older leader does not know the purpose (P64).
         if self.core.level().await.map_err(io::Error::other)? < AUDIT_LEVEL {
             return Ok(());
@@ -27,7 +26,7 @@ impl Cluster {
         let backup = Backup {
             user: by.user.0,
             address: by.address.map(|address| address.to_string()).unwrap_or_default(),
-            directory: directory.display().to_string(),
+            directory: object.to_owned(),
             member: self.member.as_ref().map(|_| self.profile.description.name.clone()).unwrap_or_default(),
         };
         let leader = self.member.as_ref().and_then(|member| Some((member, (*member.leader.borrow())?)));

@@ -21,6 +21,7 @@ use crate::auth::authenticator::Principal;
 use crate::runtime::core_thread::Core;
 use crate::runtime::health_checks::{list_remotes, list_resources};
 use crate::runtime::role::Role;
+use crate::storage::last_backup;
 
 /// The number of queues that get their own series. More would make a scrape slower than its interval. Totals cover all
 /// queues.
@@ -151,7 +152,9 @@ fn write_server(page: &mut Page, stats: &ServerStats) {
     // An unnoticed expiry would lock out all clients at once (S19).
     let certificate = "Expiry time of the server's certificate, in seconds since the Unix epoch";
     let key = "Earliest expiry time of any user's key, in seconds since the Unix epoch";
-    let ends = [
+    let backup = "Time of the last complete backup that this server made, in seconds since the Unix epoch";
+    let times = [
+        ("handfast_last_backup_timestamp_seconds", backup, last_backup::read(&stats.data).map(|ms| ms / 1000)),
         (
             "handfast_certificate_ends_seconds",
             certificate,
@@ -159,10 +162,10 @@ fn write_server(page: &mut Page, stats: &ServerStats) {
         ),
         ("handfast_key_ends_seconds", key, stats.authenticator.earliest_key_expiry().map(|ends| ends.0 / 1000)),
     ];
-    for (name, help, ends) in ends {
+    for (name, help, time) in times {
         page.head(MetricKind::Gauge, name, help);
-        if let Some(ends) = ends {
-            page.line(name, &[], ends);
+        if let Some(time) = time {
+            page.line(name, &[], time);
         }
     }
     let commits = "Commit latency, from request to response";

@@ -23,6 +23,7 @@ use crate::net::descriptors;
 use crate::rpc::registry::SessionRegistry;
 use crate::runtime::clock_watch;
 use crate::runtime::core_thread::Core;
+use crate::storage::backup_stream::BackupStreams;
 use crate::storage::disk_space::free_bytes;
 use handfast_store_rocksdb::Flusher;
 
@@ -34,6 +35,9 @@ pub struct ServerStats {
     pub cluster: Arc<Cluster>,
     pub machines: Arc<Machines>,
     pub store: Flusher,
+    pub backup_streams: BackupStreams,
+    /// The absolute path of the data directory.
+    pub data: PathBuf,
     /// The log's directory, and the store's.
     pub directories: [PathBuf; 2],
     /// Bytes that are kept free (P18).

@@ -3,6 +3,7 @@
 //! Most traffic uses a [`session`], opened over gRPC or through an HTTP [`upgrade`]. [`unary`] serves single calls and
 //! administrative requests, and [`resource_manager`] serves other coordinators.
 
+mod backups;
 mod clock;
 mod connections;
 pub(crate) mod convert;

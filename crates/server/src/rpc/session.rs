@@ -16,6 +16,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::{Stream, StreamExt};
 use tonic::Status;
 
+use super::backups::SessionArchive;
 use super::convert::{self, ConnectionRequest, Decoded, OLDEST};
 use super::registry::{Registration, SessionId, SessionInfo, Transport};
 use super::responses::{Negotiated, ResponseBody, ResponseStream, SessionResponse};
@@ -99,6 +100,7 @@ impl Sessions {
             responses: replies,
             window: Arc::clone(&window),
             negotiated: Arc::clone(&negotiated),
+            archive: Arc::default(),
         };
         let mut stopping = self.stopping.clone();
         tokio::spawn(async move {
@@ -145,6 +147,7 @@ struct Reader {
     responses: mpsc::Sender<SessionResponse>,
     window: Arc<Semaphore>,
     negotiated: Arc<Negotiated>,
+    archive: Arc<SessionArchive>,
 }
 
 impl Reader {
@@ -257,12 +260,19 @@ impl Reader {
                     query.current = Some(self.connection);
                 }
                 let (resources, replies) = (Arc::clone(&self.resources), self.responses.clone());
-                let principal = self.principal.clone();
-                let units = if let Decoded::Changes(request) = &asked { units(request) } else { 1 };
+                let (principal, archive) = (self.principal.clone(), Arc::clone(&self.archive));
+                let units = match &asked {
+                    Decoded::Changes(request) => units(request),
+                    Decoded::Archive(_) => units_of(ResponseSize::List),
+                    _ => 1,
+                };
                 let Ok(permit) = self.window.acquire_many(units).await else { return };
                 permit.forget();
                 tokio::spawn(async move {
-                    let response = Box::new(ResponseBody::Shell(resources.answer(asked, &principal).await));
+                    let response = Box::new(ResponseBody::Shell(match asked {
+                        Decoded::Archive(request) => resources.answer_archive(request, &archive, &principal).await,
+                        asked => resources.answer(asked, &principal).await,
+                    }));
                     put(&replies, SessionResponse { frame: id, units, response });
                 });
             }
@@ -283,7 +293,11 @@ impl Reader {
 /// Returns the window units that a request holds. The result is at least one, because the response channel has one slot
 /// per unit.
 fn units(req: &Request) -> u32 {
-    let open_at_a_time = match policy::response_size(req) {
+    units_of(policy::response_size(req))
+}
+
+fn units_of(size: ResponseSize) -> u32 {
+    let open_at_a_time = match size {
         ResponseSize::Small => SESSION_UNITS_MAX,
         ResponseSize::Message => RECEIVES_OPEN_MAX,
         ResponseSize::Batch => BATCHES_OPEN_MAX,

@@ -1,7 +1,6 @@
 //! The `Handfast` gRPC service, with sessions and unary calls, and the administrative requests that the server handles
 //! outside the state machine.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Instant, UNIX_EPOCH};
 
@@ -21,7 +20,7 @@ use tonic::{Status, Streaming};
 use super::convert::{self, ClusterRequest, Decoded, OLDEST};
 use super::registry::Transport;
 use super::responses::ResponseStream;
-use super::session::{Peer, SessionIdentity, SessionKind, Sessions};
+use super::session::{SessionIdentity, SessionKind, Sessions};
 use super::tables::migration_warning;
 use crate::auth::authenticator::{Principal, principal};
 use crate::auth::keys::{self, KeyOwner, KeyRequest};
@@ -33,10 +32,8 @@ use crate::runtime::clock_watch;
 use crate::runtime::core_thread::{Core, UNARY};
 use crate::runtime::remote_examination::{NotExamined, examine_remote};
 use crate::runtime::role::Role;
-use crate::storage::backup::back_up;
 
 const LIST_MEMBERS: (Rights, &str) = (Rights::GET_PROPERTIES, "list the members");
-const BACK_UP: (Rights, &str) = (Rights::NONE, "back up the server");
 
 fn adds_user(request: &Request) -> bool {
     match request {
@@ -103,6 +100,7 @@ impl AdminService {
             | Decoded::TestResource { .. }
             | Decoded::TestRemote { .. }
             | Decoded::BackUp { .. }
+            | Decoded::Archive(_)
             | Decoded::OpenConsole
             | Decoded::Cluster(_)
             | Decoded::Connections(_)
@@ -153,6 +151,7 @@ impl AdminService {
                 return self.send_request(request.clone(), principal).await;
             }
             Decoded::StateMachine(_)
+            | Decoded::Archive(_)
             | Decoded::Hello(_)
             | Decoded::KeepAlive
             | Decoded::StopWaiting { .. }
@@ -202,7 +201,7 @@ impl AdminService {
     }
 
     /// Authorizes by this member's own copy of the users, which also works without a leader (P76).
-    fn authorize_here(
+    pub(super) fn authorize_here(
         &self,
         principal: &Principal,
         (rights, verb): (Rights, &'static str),
@@ -338,28 +337,6 @@ impl AdminService {
             clock_problem: clock_watch::problem(self.core.clock.status()).unwrap_or_default(),
         };
         v1::Reply { answer: Some(v1::reply::Answer::Status(status)) }
-    }
-
-    async fn back_up(&self, directory: PathBuf, principal: &Principal) -> v1::Reply {
-        let cluster = &self.stats.cluster;
-        // A follower's copy of the users is current only once it has caught up.
-        let authorized = match cluster.catch_up().await {
-            Ok(()) if cluster.is_member() => self.authorize_here(principal, BACK_UP),
-            Ok(()) => self.authorize(principal.user, BACK_UP).await,
-            Err(error) => {
-                return convert::refused(Code::NotLeader, format!("this member cannot make a current backup: {error}"));
-            }
-        };
-        if let Err(refused) = authorized {
-            return *refused;
-        }
-        if principal.peer == Peer::Remote {
-            return convert::refused(Code::NotHere, "a backup is written on the server's host; run the command there");
-        }
-        match back_up(Arc::clone(&self.stats), self.role, self.identity.manager_id, directory, principal).await {
-            Ok(backed_up) => v1::Reply { answer: Some(v1::reply::Answer::BackedUp(backed_up)) },
-            Err(error) => convert::refused(error.code(), error),
-        }
     }
 
     pub(super) async fn coordinator_identity(&self) -> Result<Identity, v1::Reply> {

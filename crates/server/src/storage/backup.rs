@@ -23,6 +23,7 @@ use uuid::Uuid;
 use super::backup_directory::{BackupDirectory, Unfit};
 use super::data_directory::{DirectoryError, write_identity_of_copy, write_name};
 use super::flush::{FlushFailed, flush};
+use super::last_backup;
 use crate::auth::authenticator::Principal;
 use crate::metrics::stats::ServerStats;
 use crate::runtime::role::Role;
@@ -52,13 +53,27 @@ pub enum BackupError {
     Unrecorded(std::io::Error),
     #[error("the server is stopping, and the backup is not finished")]
     Cut,
+    #[error("this server is streaming another backup; try again when that has ended")]
+    Busy,
+    #[error("--with-ca exports a private key, which this server allows only if it is started with --allow-ca-export")]
+    CaNotAllowed,
+    #[error("this server has no built-in CA; omit --with-ca")]
+    NoCa,
+    #[error("the server cannot read the files of the backup: {0}")]
+    Unreadable(std::io::Error),
+    #[error(
+        "the backup has ended early, because the connection was lost or nothing was read for minutes; start it again"
+    )]
+    NoStream,
 }
 
 impl BackupError {
     pub fn code(&self) -> Code {
         match self {
             BackupError::Unfit(Unfit::NoSpace { .. }) => Code::NoSpace,
-            BackupError::Unfit(_) => Code::Invalid,
+            BackupError::Unfit(_) | BackupError::CaNotAllowed | BackupError::NoCa => Code::Invalid,
+            BackupError::Busy => Code::TooMuch,
+            BackupError::NoStream => Code::NotFound,
             BackupError::Unrecorded(_) => Code::NotLeader,
             BackupError::Cut => Code::Stopping,
             _ => Code::Unspecified,
@@ -66,13 +81,27 @@ impl BackupError {
     }
 }
 
-/// Copies the data of this server to a new or empty directory.
+/// Makes a backup that stays in a new or empty directory.
 pub async fn back_up(
     stats: Arc<ServerStats>,
     role: Role,
     manager_id: Uuid,
     to: PathBuf,
     by: &Principal,
+) -> Result<v1::BackedUp, BackupError> {
+    let (data, object) = (stats.data.clone(), to.display().to_string());
+    let backed_up = copy_to(stats, role, manager_id, to, (by, &object)).await?;
+    last_backup::write(data, backed_up.up_to_ms).await;
+    Ok(backed_up)
+}
+
+/// Copies the data of this server to a new or empty directory. The audit log calls the backup `object`.
+pub(super) async fn copy_to(
+    stats: Arc<ServerStats>,
+    role: Role,
+    manager_id: Uuid,
+    to: PathBuf,
+    (by, object): (&Principal, &str),
 ) -> Result<v1::BackedUp, BackupError> {
     let up_to = stats.core.clock.now();
     // After the flush, the store contains every acknowledged write.
@@ -84,7 +113,7 @@ pub async fn back_up(
         Ok::<BackupDirectory, BackupError>(directory)
     });
     let directory = claiming.await.map_err(|_| BackupError::Cut)??;
-    stats.cluster.record_backup(by, directory.path()).await.map_err(BackupError::Unrecorded)?;
+    stats.cluster.record_backup(by, object).await.map_err(BackupError::Unrecorded)?;
     let copying = spawn_blocking(move || {
         copy(&stats, &directory)?;
         write_name(directory.path(), stats.cluster.name())?;

@@ -25,6 +25,8 @@ pub(crate) const MACHINE_KEYS: &str = "machine.pem";
 pub(crate) const MEMBERS: &str = "members";
 /// An empty file that exists while the only server of `--cluster` that has data waits for the others.
 pub(crate) const FORMING: &str = "forming";
+/// A file that exists until `handfast restore` has finished.
+pub(crate) const RESTORING: &str = "restoring";
 
 /// What a join writes before the identity, besides the directory `tls`.
 const JOIN_FILES: [&str; 4] = [NAME, "name.new", MEMBERS, "members.new"];
@@ -59,6 +61,8 @@ pub enum DirectoryError {
     InUse { path: PathBuf },
     #[error("{path} is not empty and is not a Handfast data directory; choose an empty or new directory")]
     Foreign { path: PathBuf },
+    #[error("{path} holds a restore that was interrupted; run handfast restore again")]
+    Restoring { path: PathBuf },
     #[error("{path} belongs to a {found}, not to a {wanted}; serve it with {}, or choose another --data", found.program())]
     OtherRole { path: PathBuf, found: Role, wanted: Role },
     #[error("{path} is damaged: {cause}; restore it from a backup of the whole data directory")]
@@ -291,6 +295,9 @@ fn is_joining(path: &Path) -> bool {
 /// Refuses a directory that has files but no identity. Apart from a join, the identity is written first, so such files
 /// are not Handfast's.
 fn refuse_foreign(path: &Path) -> Result<(), DirectoryError> {
+    if path.join(RESTORING).exists() {
+        return Err(DirectoryError::Restoring { path: path.to_owned() });
+    }
     let of_join = if is_joining(path) { &JOIN_FILES[..] } else { &[] };
     // A crash can leave `tls` without the member's key.
     let is_unused = |entry: io::Result<fs::DirEntry>| entry.is_ok_and(|entry| entry.file_name() == "member.new");

@@ -263,6 +263,7 @@ fn asks() -> Vec<(&'static str, Ask)> {
                 ..Default::default()
             }),
         ),
+        ("begin_archive", Ask::BeginArchive(v1::BeginArchive { with_ca: true })),
         ("retry_now", Ask::RetryNow(v1::RetryNow { queue: "orders".to_owned() })),
         (
             "repair_resource",

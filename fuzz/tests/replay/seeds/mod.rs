@@ -1,6 +1,7 @@
 //! Generates the seed corpus with Handfast's own encoders.
 
 mod amqp;
+mod archive;
 mod directory;
 mod discovery;
 mod entries;
@@ -21,6 +22,7 @@ pub type Seed = (&'static str, String, Vec<u8>);
 pub fn all() -> Vec<Seed> {
     let seeds = [
         amqp::seeds(),
+        archive::seeds(),
         directory::seeds(),
         discovery::seeds(),
         envelopes::seeds(),

@@ -564,6 +564,23 @@ const RULES: &[(&str, &str, &[&str])] = &[
         &["crates/server/src/cluster/discovery/handshake.rs::p141_a_proof_is_of_no_use_in_another_role_or_connection"],
     ),
     (
+        "P153",
+        "a voter is removed, and commits wait for another site",
+        &["crates/server/src/cluster/plan.rs::p153_a_standby_never_gets_a_vote"],
+    ),
+    (
+        "P154",
+        "a site that was only cut off comes back after the promotion, and books its messages again",
+        &[
+            "tests/e2e/cluster/second_site.rs::p154_a_distant_standby_never_votes_and_its_promotion_locks_out_the_old_site",
+        ],
+    ),
+    (
+        "P155",
+        "a server starts on a part of its store",
+        &["tests/e2e/cli/archive.rs::p155_an_archive_is_restored_whole_or_not_at_all"],
+    ),
+    (
         "P143",
         "a backup is restored beside its running cluster, and both deliver the same message",
         &["tests/e2e/cluster/discovery.rs::p143_a_backup_beside_its_running_cluster_serves_no_client"],

@@ -31,7 +31,7 @@ pub use older::{
 };
 pub(super) use receiving::encode_key;
 pub use refusal::{malformed, refusal, refused, stopping};
-pub use request::{ClusterRequest, Decoded, request};
+pub use request::{ArchiveRequest, ClusterRequest, Decoded, request};
 pub use response::reply;
 
 /// The maximum number of transactions or branches in one page of a list.

@@ -65,6 +65,7 @@ pub enum Decoded {
     BackUp {
         directory: PathBuf,
     },
+    Archive(ArchiveRequest),
     /// The server generates the key, and passes only its hash to the state machine.
     MakeKey(KeyRequest),
     /// It has a user without a key, or several changes. The server checks that the client is not locked out.
@@ -72,6 +73,13 @@ pub enum Decoded {
     Cluster(ClusterRequest),
     Connections(ConnectionRequest),
     Membership(MembershipRequest),
+}
+
+/// A step of a backup that the session reads as an archive.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ArchiveRequest {
+    Begin { with_ca: bool },
+    Read,
 }
 
 impl Decoded {
@@ -83,6 +91,7 @@ impl Decoded {
                 | Decoded::KeepAlive
                 | Decoded::ShowServer
                 | Decoded::BackUp { .. }
+                | Decoded::Archive(_)
                 | Decoded::Cluster(ClusterRequest::List)
         )
     }
@@ -122,6 +131,8 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
         Ask::ShowTime(_) => return Ok(Decoded::ShowTime),
         Ask::ConfirmClock(_) => return Ok(Decoded::ConfirmClock),
         Ask::RepairClock(_) => return Ok(Decoded::RepairClock),
+        Ask::BeginArchive(wire) => return Ok(Decoded::Archive(ArchiveRequest::Begin { with_ca: wire.with_ca })),
+        Ask::ReadArchive(_) => return Ok(Decoded::Archive(ArchiveRequest::Read)),
         Ask::BackUp(wire) => return Ok(Decoded::BackUp { directory: wire.directory.into() }),
 
         Ask::CreateQueue(wire) => Request::Queue(queues::create(wire)?),

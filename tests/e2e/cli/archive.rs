@@ -1,0 +1,132 @@
+//! Backups as archives: `handfast backup -`, `backup --archive` and `handfast restore`.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use handfast_server::net::builtin_ca::BuiltInCa;
+use rustix::process::Signal;
+
+use crate::harness::{Run, Running, Server, handfast, http_get, mode, until};
+
+fn names(directory: &Path) -> Vec<String> {
+    let entries = fs::read_dir(directory).unwrap();
+    let mut names = Vec::from_iter(entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()));
+    names.sort();
+    names
+}
+
+fn reports_a_backup(server: &Server) -> bool {
+    http_get(server.address(), "/metrics").contains("\nhandfast_last_backup_timestamp_seconds ")
+}
+
+#[test]
+fn p155_an_archive_is_restored_whole_or_not_at_all() {
+    let server = Server::start().with_queues(&["orders"]);
+    server.run_all(&["send orders one", "send orders two"]);
+    let archive = server.run_line("backup -").stdout;
+    let directory = tempfile::tempdir().unwrap();
+    let data = directory.path().join("data");
+    let restore = ["restore", "--data", data.to_str().unwrap()];
+
+    let mut damaged = archive.clone();
+    damaged[600] ^= 1;
+    for (input, error) in
+        [(&archive[..600], "truncated"), (&damaged[..], "checksums"), (&[][..], "not a Handfast backup")]
+    {
+        assert!(server.run_with(&restore, input).refused(1).contains(error), "{error}");
+        assert!(!data.exists());
+    }
+    fs::create_dir(&data).unwrap();
+    let before = mode(&data);
+    server.run_with(&restore, &damaged).refused(1);
+    fs::write(data.join("name"), "mine").unwrap();
+    assert!(server.run_with(&restore, &archive).refused(1).contains("is not empty"));
+    assert_eq!((mode(&data), names(&data)), (before, vec!["name".to_owned()]));
+    fs::remove_file(data.join("name")).unwrap();
+
+    let mut killed = Running::start(&mut server.command(&restore));
+    killed.feed(&archive[..archive.len() - 1]);
+    until("the store is unpacked", || data.join("store/CURRENT").exists());
+    assert!(server.run_with(&restore, &archive).refused(1).contains("in use"));
+    killed.kill();
+    let served = Run::of(handfast(&["serve", "--listen", "127.0.0.1:0", "--data"]).arg(&data));
+    assert!(served.refused(1).contains("run handfast restore again"));
+
+    server.run_with(&restore, &archive).done();
+    assert!(server.run_with(&restore, &archive).refused(1).contains("is not empty"));
+    let restored = Server::start_on(handfast, directory);
+    assert_eq!(restored.bodies("orders"), ["one", "two"]);
+    assert!(restored.log().contains("a new incarnation begins"));
+}
+
+#[test]
+fn an_interrupted_stream_leaves_nothing_behind() {
+    let mut server = Server::start().with_queues(&["orders"]);
+    // Together these are more than all buffers hold.
+    let mut body = vec![0; 4 << 20];
+    fastrand::fill(&mut body);
+    for _ in 0..2 {
+        server.run_with(&["send", "orders"], &body).ok();
+    }
+    let scratch = server.data().join("backup.sending");
+    let unread = |server: &Server| {
+        let backup = Running::start(&mut server.command(&["backup", "-"]));
+        until("the backup waits for its reader", || scratch.join("identity").exists());
+        backup
+    };
+    let mut backup = unread(&server);
+    server.run_line("send orders meanwhile").ok();
+    backup.close_stdout();
+    assert!(backup.end().refused(1).contains("cannot write to standard output"));
+    until("the server has cleaned up", || !scratch.exists());
+
+    for signal in [Signal::TERM, Signal::KILL] {
+        let backup = unread(&server);
+        server.stop(signal);
+        server.start_again();
+        let cut = backup.end();
+        assert!(cut.code == Some(1) && !scratch.exists() && !reports_a_backup(&server), "{}", cut.stderr);
+        server.run_with(&["restore", "--data", "restored"], &cut.stdout).refused(1);
+    }
+    server.run_all(&["backup --archive whole.tar", "restore --data restored --archive whole.tar"]);
+    assert!(!scratch.exists() && reports_a_backup(&server.restart_with(&[])));
+}
+
+#[test]
+fn a_directory_keeps_the_newest_archives() {
+    let server = Server::start();
+    let job = "backup --archive backups --keep 2 --output json";
+    assert!(server.run_line(job).refused(2).contains("existing directory"));
+    let backups = server.path("backups");
+    fs::create_dir(&backups).unwrap();
+    for name in ["20010101T000000Z.tar", "20020101T000000Z.tar", "20030101T000000Z.tar.partial", "mine.tar"] {
+        fs::write(backups.join(format!("handfast-{name}")), "").unwrap();
+    }
+    let record = server.run_line(job).json();
+    let new = Path::new(record["archive"].as_str().unwrap());
+    let name = new.file_name().unwrap().to_str().unwrap();
+    assert_eq!(names(&backups), ["handfast-20020101T000000Z.tar", name, "handfast-mine.tar"]);
+    assert_eq!((mode(new), record["bytes"].as_u64()), (0o600, Some(new.metadata().unwrap().len())));
+    assert!(Run::of(Command::new("tar").arg("-tf").arg(new)).ok().ends_with("\nchecksums\nidentity\n"));
+    assert!(server.run_line("backup --archive backups/handfast-mine.tar").refused(1).contains("exists already"));
+}
+
+#[test]
+fn s44_the_ca_needs_an_administrator_and_the_setting_and_is_audited() {
+    let server = Server::start();
+    assert!(server.run_line("backup - --with-ca").refused(1).contains("--allow-ca-export"));
+    let server = server.restart_with(&["--allow-ca-export"]);
+    assert!(server.run_line("backup - --with-ca").refused(1).contains("no built-in CA"));
+    server.run_line("backup directory --with-ca").refused(2);
+    BuiltInCa::open(&server.data()).unwrap();
+    server.run_all(&["backup --archive with.tar --with-ca", "restore --data with --archive with.tar"]);
+    server.run_all(&["backup --archive without.tar", "restore --data without --archive without.tar"]);
+    let key = |directory: &str| fs::read(server.path(directory).join("tls/authority.pem")).ok();
+    assert_eq!([key("with"), key("without")], [key("data"), None]);
+    assert_eq!(server.run_line("audit").ok().matches("archive-with-ca").count(), 1);
+
+    let user = server.add_user(&["shop"]);
+    let refused = Run::of(server.command(&["backup", "-"]).env("HANDFAST_KEY", user));
+    assert!(refused.refused(1).contains("may not back up"), "{refused:?}");
+}
