@@ -12,6 +12,7 @@ mod http;
 mod joining;
 pub mod operator;
 mod relay;
+mod second_site;
 mod standby;
 
 use std::ops::{Index, IndexMut};
