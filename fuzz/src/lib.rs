@@ -23,6 +23,7 @@ pub mod mail;
 pub mod msmq_name;
 pub mod names;
 pub mod odbc;
+pub mod oidc;
 pub mod participant;
 pub mod plan;
 pub mod raft;
@@ -54,6 +55,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "directory", check: directory::check, mutations: 30_000 },
     Target { name: "envelope", check: envelope::check, mutations: 30_000 },
     Target { name: "names", check: names::check, mutations: 100_000 },
+    Target { name: "oidc", check: oidc::check, mutations: 2_000 },
     Target { name: "trace_context", check: trace_context::check, mutations: 30_000 },
     Target { name: "msmq_name", check: msmq_name::check, mutations: 30_000 },
     Target { name: "xml", check: xml::check, mutations: 20_000 },

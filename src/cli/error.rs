@@ -100,6 +100,8 @@ pub enum CommandError {
     NoQueue { queue: QueueName },
     #[error("remote {name} does not exist; see: handfast remote list")]
     NoRemote { name: RemoteName },
+    #[error("issuer {name} does not exist; see: handfast issuer list")]
+    NoIssuer { name: String },
     #[error("{name} has not become the leader within {within:?}; see: handfast member list")]
     NotLeading { name: String, within: Duration },
     #[error("{name} is still a member after {within:?}, and may be removed later; see: handfast member list")]

@@ -8,7 +8,7 @@ const GROUPS: [(&str, &[&str]); 8] = [
     ("Set up an application", &["resource", "definitions", "trigger", "subscribe", "unsubscribe"]),
     ("Work with single messages", &["find", "request", "cancel", "remove"]),
     ("Operate a server", &["health", "backup", "restore", "transaction", "connection", "clock"]),
-    ("Control access", &["user", "keypair", "audit"]),
+    ("Control access", &["user", "issuer", "keypair", "audit"]),
     ("Connect servers", &["member", "remote", "directory", "machine", "site", "route"]),
     ("Try and test", &["demo", "crash-test", "crash-points", "bench"]),
     ("Set up the shell", &["completions", "man-pages"]),

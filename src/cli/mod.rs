@@ -34,6 +34,7 @@ mod form;
 mod health;
 mod help;
 mod input;
+mod issuer;
 mod keypair;
 mod log;
 mod machine;
@@ -148,6 +149,8 @@ enum Command {
     Member(member::Args),
     /// Manage users, groups, keys and permissions
     User(user::Args),
+    /// Manage the OpenID Connect providers whose tokens the server accepts
+    Issuer(issuer::Args),
     /// Create key pairs for signing and encrypting messages
     Keypair(keypair::Args),
     /// Print the audit log: who has changed what, and whose requests were refused
@@ -209,6 +212,7 @@ impl Command {
             Command::Site(args) => options.block_on(args.run(options)),
             Command::Route(args) => options.block_on(args.run(options)),
             Command::Member(args) => options.block_on(args.run(options)),
+            Command::Issuer(args) => options.block_on(args.run(options)),
             Command::User(args) => options.block_on(args.run(options)),
             Command::Keypair(args) => args.run(options),
             Command::Audit(args) => options.block_on(args.run(options)),

@@ -10,7 +10,7 @@ use handfast_tls::canonical_subject;
 use super::escape::one_line;
 use super::output::{print_done, print_list, print_note, print_one, print_pairs};
 use super::subscriptions::warn_of_suspended;
-use super::{CommandError, Ended, Options, OutputFormat, parse_duration, rights, signing_keys};
+use super::{CommandError, Ended, Options, OutputFormat, issuer, parse_duration, rights, signing_keys};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -73,6 +73,8 @@ enum Action {
     },
     #[command(flatten)]
     Signing(signing_keys::Action),
+    #[command(flatten)]
+    Accounts(issuer::UserAction),
     /// Add a user to a group; members of `administrators` have all permissions
     Join {
         /// Name of the user
@@ -159,6 +161,7 @@ impl Args {
             Action::Grant { name, rights } => rights::change(&handfast, output, None, &name, &rights, &[]).await?,
             Action::Revoke { name, rights } => rights::change(&handfast, output, None, &name, &[], &rights).await?,
             Action::Rights => rights::show(&handfast, output, None).await?,
+            Action::Accounts(action) => action.run(&handfast, output).await?,
             Action::Signing(action) => action.run(&handfast, output).await?,
             action => change(&handfast, output, action).await?,
         }
@@ -212,6 +215,7 @@ async fn change(handfast: &Handfast, output: OutputFormat, action: Action) -> Re
         | Action::Key { .. }
         | Action::List
         | Action::Signing(_)
+        | Action::Accounts(_)
         | Action::Grant { .. }
         | Action::Revoke { .. }
         | Action::Rights => return Ok(()),

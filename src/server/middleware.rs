@@ -17,7 +17,8 @@ use handfast_server::cluster::relay::{AUTHENTICATED, Placed, Relayed};
 use handfast_server::net::joining::{LIVE_PATH, READY_PATH};
 use handfast_server::net::refusals::{Refused, answer};
 use handfast_server::rpc::upgrade::is_member_session;
-use handfast_wire::{NO_PAGE_HEADER, SESSION_PATH};
+use handfast_server::runtime::core_thread::Core;
+use handfast_wire::{NO_PAGE_HEADER, RENEWS_HEADER, SESSION_PATH};
 
 use handfast_server::auth::authenticator::{AuthError, Authenticator, ConnectionInfo, Principal};
 use handfast_server::net::host_names::HostNames;
@@ -44,6 +45,7 @@ const TOPOLOGY: &str = "/topology";
 pub struct MiddlewareState {
     pub names: HostNames,
     pub authenticator: Authenticator,
+    pub core: Core,
     pub cluster: Arc<Cluster>,
 }
 
@@ -77,9 +79,13 @@ pub async fn guard(State(state): State<Arc<MiddlewareState>>, mut request: Reque
         return answer(StatusCode::FORBIDDEN, &refused);
     }
     if !OPEN_TO_ALL.contains(&request.uri().path()) && !handfast_console::is_public(request.uri().path()) {
-        let admit_by = if is_console { Authenticator::authenticate_console } else { Authenticator::admit };
-        match admit(&state.authenticator, admit_by, &request) {
+        let (connection_info, headers) = (request.extensions().get::<ConnectionInfo>(), request.headers());
+        let admitted = admit(&state, is_console, connection_info, headers).await;
+        match admitted {
             Ok(principal) => drop(request.extensions_mut().insert(principal)),
+            Err(AuthError::Token(error)) if error.is_retryable(headers.contains_key(RENEWS_HEADER)) => {
+                return unavailable((is_api, is_console), RefusalCode::NotLeader, &error.to_string());
+            }
             Err(unauthenticated) => return answer(StatusCode::UNAUTHORIZED, &unauthenticated),
         }
         if is_relayed {
@@ -95,9 +101,13 @@ pub async fn guard(State(state): State<Arc<MiddlewareState>>, mut request: Reque
 async fn relay(state: &MiddlewareState, request: Request) -> ControlFlow<Response, Request> {
     let (is_api, is_console) = (handfast_http::has(request.uri().path()), handfast_console::has(request.uri().path()));
     let connection = request.extensions().get::<ConnectionInfo>().and_then(|info| info.unauthenticated.clone());
-    if !state.cluster.is_leader() {
-        // This only lifts the limits for unauthenticated connections (S17), before a request that may wait long.
-        admit(&state.authenticator, Authenticator::admit, &request).ok();
+    // This only lifts the limits for unauthenticated connections (S17), before a request that may wait long.
+    let (connection_info, headers) = (request.extensions().get::<ConnectionInfo>(), request.headers());
+    if !state.cluster.is_leader()
+        && let Some((connection, connection_info)) = connection.as_ref().zip(connection_info)
+        && state.authenticator.recognizes(connection_info, headers).await
+    {
+        connection.mark_authenticated();
     }
     let (code, reason) = match state.cluster.place(request).await {
         Placed::Here(_) if state.cluster.is_forming() => {
@@ -120,6 +130,10 @@ async fn relay(state: &MiddlewareState, request: Request) -> ControlFlow<Respons
         }
         Placed::Lost => (RefusalCode::Unknown, "the leader was lost, so the request may or may not have taken effect"),
     };
+    ControlFlow::Break(unavailable((is_api, is_console), code, reason))
+}
+
+fn unavailable((is_api, is_console): (bool, bool), code: RefusalCode, reason: &str) -> Response {
     let mut response = match (is_api, is_console) {
         (true, _) => handfast_http::Problem::new(StatusCode::SERVICE_UNAVAILABLE, code, reason).into_response(),
         (_, true) => handfast_console::rejection_response(StatusCode::SERVICE_UNAVAILABLE, &reason),
@@ -129,15 +143,22 @@ async fn relay(state: &MiddlewareState, request: Request) -> ControlFlow<Respons
     if code == RefusalCode::NotLeader {
         response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
     }
-    ControlFlow::Break(response)
+    response
 }
 
-type AdmitBy = fn(&Authenticator, &ConnectionInfo, &HeaderMap) -> Result<Principal, AuthError>;
-
-fn admit(authenticator: &Authenticator, admit_by: AdmitBy, request: &Request) -> Result<Principal, AuthError> {
+async fn admit(
+    MiddlewareState { authenticator, core, .. }: &MiddlewareState,
+    is_console: bool,
+    connection_info: Option<&ConnectionInfo>,
+    headers: &HeaderMap,
+) -> Result<Principal, AuthError> {
     // The listener adds this extension to every request.
-    let connection_info = request.extensions().get::<ConnectionInfo>().ok_or(AuthError::MissingCredentials)?;
-    let principal = admit_by(authenticator, connection_info, request.headers())?;
+    let connection_info = connection_info.ok_or(AuthError::MissingCredentials)?;
+    let principal = if is_console {
+        authenticator.authenticate_console(core, connection_info, headers).await?
+    } else {
+        authenticator.authenticate(core, connection_info, headers).await?
+    };
     if let Some(unauthenticated) = &connection_info.unauthenticated {
         unauthenticated.mark_authenticated();
     }

@@ -129,7 +129,7 @@ impl Runtime {
             std::future::pending().await
         });
         let members = (Arc::clone(&stats.cluster), port);
-        let state = MiddlewareState { names, authenticator, cluster: Arc::clone(&stats.cluster) };
+        let state = MiddlewareState { names, authenticator, core: core.clone(), cluster: Arc::clone(&stats.cluster) };
         let identity =
             SessionIdentity { manager_id: profile.manager_id, data_directory: profile.data.clone(), address, url };
         let resources = Arc::new(AdminService::new(stats, drivers, identity, options.role));

@@ -87,13 +87,15 @@ pub(super) fn spawn_effects(
     flush_wanted
 }
 
-/// Starts the tasks that report leadership changes, clocks and disk space to the core thread.
+/// Starts the tasks that report leadership changes, clocks and disk space to the core thread, and that fetch keys.
 pub(super) fn spawn_watches(
     tasks: &mut JoinSet<ServeError>,
     stats: &ServerStats,
     profile: &Profile,
     flush: Arc<Notify>,
 ) {
+    let providers = Arc::clone(&stats.authenticator.providers);
+    tasks.spawn(ended("the fetching of issuers' keys", providers.keep_current(stats.core.users())));
     let (core, cluster, leadership) = (stats.core.clone(), Arc::clone(&stats.cluster), stats.replica.leadership());
     let identity = (profile.manager_id, profile.incarnation);
     tasks.spawn(async move { ServeError::Stopped(follow_leadership(leadership, core, &cluster, identity).await) });

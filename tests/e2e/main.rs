@@ -21,6 +21,7 @@ mod harness;
 mod http;
 mod in_process;
 mod odbc;
+mod oidc;
 mod operation;
 mod passing_on;
 mod pressure;

@@ -3,12 +3,16 @@
 //! Each value is a version byte followed by a private record. The order of fields and variants is part of the format
 //! and must never change.
 
+mod issuers;
+
 use bytes::Bytes;
 use handfast_protocol::{CoordinatorId, EncodedKey, KeyId, Rights, Timestamp, UserId, UserName};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use self::issuers::ChangeForm;
+pub(crate) use self::issuers::{decode_account, decode_issuer, encode_account, encode_issuer};
 use crate::command::Command;
 use crate::record::{Grant, Key, KeyHash, Kind, Member, NewKey, On, SigningKey};
 
@@ -53,6 +57,7 @@ enum CommandForm {
     GrantForeign { on: u32, to: String, give: u32, take: u32 },
     NoteDefinitions { digest: [u8; 32] },
     SetRestrictedOwner { on: u32, owner: u32, withheld: u32 },
+    Issuer { name: String, change: ChangeForm },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -142,6 +147,9 @@ pub fn encode_command(command: &Command, into: &mut Vec<u8>) {
         }
         Command::AddSigningKey { user, key } => CommandForm::AddSigningKey { user: user.0, key: key.der().to_vec() },
         Command::DropSigningKey { user, id } => CommandForm::DropSigningKey { user: user.0, id: id.0 },
+        Command::Issuer { name, change } => {
+            CommandForm::Issuer { name: name.clone(), change: (**change).clone().into() }
+        }
         Command::NoteDefinitions { digest } => CommandForm::NoteDefinitions { digest: *digest },
         Command::GrantForeign { on, to, give, take } => {
             CommandForm::GrantForeign { on: on.0, to: to.as_str().to_owned(), give: give.0, take: take.0 }
@@ -181,6 +189,7 @@ pub fn decode_command(bytes: &[u8]) -> Result<Command, Unreadable> {
             Command::AddSigningKey { user: UserId(user), key: public_key(&key)? }
         }
         CommandForm::DropSigningKey { user, id } => Command::DropSigningKey { user: UserId(user), id: KeyId(id) },
+        CommandForm::Issuer { name, change } => Command::Issuer { name, change: Box::new(change.try_into()?) },
         CommandForm::NoteDefinitions { digest } => Command::NoteDefinitions { digest },
         CommandForm::GrantForeign { on, to, give, take } => {
             Command::GrantForeign { on: On(on), to: user_name(&to)?, give: Rights(give), take: Rights(take) }
@@ -304,6 +313,7 @@ mod tests {
             Command::GrantForeign { on: On(5), to: UserName::new("@b").unwrap(), give: Rights(4), take: Rights::NONE },
             Command::NoteDefinitions { digest: [7; 32] },
             Command::SetOwner { on: On(5), owner: ann, withheld: Rights(4) },
+            Command::Issuer { name: "s".to_owned(), change: Box::new(crate::IssuerChange::Remove) },
         ]
     }
 
@@ -326,7 +336,7 @@ mod tests {
             bytes.truncate(5);
             bytes
         });
-        let expected: [&[u8]; 15] = [
+        let expected: [&[u8]; 16] = [
             &[1, 0, 3, b'a', b'n'],
             &[1, 1, 16, 1, 17],
             &[1, 2, 16, 18],
@@ -342,6 +352,7 @@ mod tests {
             &[1, 12, 5, 2, b'@'],
             &[1, 13, 7, 7, 7],
             &[1, 14, 5, 16, 4],
+            &[1, 15, 1, b's', 1],
         ];
         assert_eq!(written.collect::<Vec<_>>(), expected);
     }

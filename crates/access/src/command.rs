@@ -2,6 +2,7 @@
 
 use handfast_protocol::{CoordinatorId, EncodedKey, KeyId, Rights, UserId, UserName};
 
+use crate::issuer::IssuerChange;
 use crate::record::{KeyHash, Kind, NewKey, On};
 
 /// A durable change. It is validated when it is applied, because the state may have changed since it was proposed.
@@ -76,6 +77,10 @@ pub enum Command {
     NoteDefinitions {
         digest: [u8; 32],
     },
+    Issuer {
+        name: String,
+        change: Box<IssuerChange>,
+    },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -118,4 +123,17 @@ pub enum Refused {
     TooMany { what: &'static str, limit: usize },
     #[error("the text is longer than {limit} bytes")]
     TextTooLong { limit: usize },
+    #[error("there is no issuer named {name}; see: handfast issuer list")]
+    UnknownIssuer { name: String },
+    #[error("{name} has no such subject or mapping at this issuer; see: handfast issuer show ISSUER")]
+    UnknownMapping { name: UserName },
+    #[error("{reason}")]
+    InvalidIssuer { reason: &'static str },
+    #[error(
+        "the identity provider manages {name}, who can neither get another credential nor leave a mapped group here; \
+         to manage the user here, bind its subject with: handfast user oidc"
+    )]
+    AutomaticUser { name: UserName },
+    #[error("the token changes nothing about its account")]
+    NothingNew,
 }

@@ -26,3 +26,15 @@ pub const SIGNING_KEYS_MAX: usize = 16_384;
 
 /// The number of digests of applied definitions, three for each file. Members can have different files during an update.
 pub const DEFINITIONS_MAX: usize = 128;
+
+/// The number of issuers. Every member fetches the signing keys of each.
+pub const ISSUERS_MAX: usize = 100;
+
+/// The number of group mappings of one issuer. They share its record.
+pub const MAPPINGS_MAX: usize = 1_000;
+
+/// The length of an issuer's name. It is the prefix of the names of automatic users.
+pub const ISSUER_NAME_BYTES_MAX: usize = 32;
+
+/// The size of an issuer's CA certificates. A private chain has a few of about 2 KiB each.
+pub const CA_BYTES_MAX: usize = 64 << 10;

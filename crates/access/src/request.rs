@@ -2,6 +2,7 @@
 
 use handfast_protocol::{EncodedKey, KeyId, QueueName, Rights, Timestamp, UserName};
 
+use crate::issuer::IssuerChange;
 use crate::record::{KeyHash, Kind, NewKey};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,6 +65,10 @@ pub enum Request {
     /// Only the server itself makes this request.
     NoteDefinitions {
         digest: [u8; 32],
+    },
+    Issuer {
+        name: String,
+        change: Box<IssuerChange>,
     },
     /// -> [`Response::Members`]
     ListMembers,

@@ -2,6 +2,7 @@
 
 mod apply;
 mod foreign;
+mod issuers;
 mod open;
 mod signing_keys;
 
@@ -9,6 +10,7 @@ use std::collections::BTreeMap;
 
 use handfast_protocol::{Aside, CoordinatorId, KeyId, Rights, Timestamp, UserId, UserName};
 
+use crate::issuer::Issuer;
 use crate::record::{Grant, Key, KeyHash, Kind, Member, On, SigningKey};
 
 /// An in-memory mirror of the store's records. The same commands produce the same state on every cluster member.
@@ -25,6 +27,10 @@ pub struct State {
     certificates: BTreeMap<String, UserId>,
     lines: BTreeMap<(On, UserId), Grant>,
     coordinators: BTreeMap<CoordinatorId, UserId>,
+    issuers: BTreeMap<String, Issuer>,
+    has_had_issuer: bool,
+    /// Each automatic user with its mapped groups. It is derived from `issuers`.
+    automatic: BTreeMap<UserId, Vec<UserId>>,
     /// The digests of the applied definition files, oldest first.
     definitions: Vec<[u8; 32]>,
     /// The number of changes since this process started.
@@ -53,20 +59,22 @@ impl State {
         let Some(member) = self.living(user).filter(|member| member.kind != Kind::Foreign) else {
             return self.foreign_rights(user, on);
         };
-        if member.groups.contains(&UserId::ADMINISTRATORS) {
+        let groups = member.groups.iter().chain(self.mapped_groups(user));
+        if groups.clone().any(|group| *group == UserId::ADMINISTRATORS) {
             return Rights(u32::MAX);
         }
         let of = |subject: UserId| self.lines.get(&(on, subject)).map_or(Rights::NONE, |line| line.effective());
         let own = of(user) | of(UserId::EVERYONE);
-        member.groups.iter().fold(own, |rights, group| rights | of(*group))
+        groups.fold(own, |rights, group| rights | of(*group))
     }
 
     /// Returns the objects on which a grant gives the user this single permission, in order and possibly repeated. One
     /// pass over the grants is much faster than [`Self::rights`] for each queue. Administrators need no grants.
     pub fn granted(&self, user: UserId, right: Rights) -> impl Iterator<Item = On> {
-        let member = self.living(user);
+        let (member, mapped) = (self.living(user), self.mapped_groups(user));
         let applies = move |subject: UserId| {
             member.is_some_and(|member| [user, UserId::EVERYONE].contains(&subject) || member.groups.contains(&subject))
+                || mapped.contains(&subject)
         };
         let lines = self.lines.iter().filter(move |((_, to), line)| line.effective().include(right) && applies(*to));
         lines.map(|((on, _), _)| *on)
@@ -88,15 +96,16 @@ impl State {
 
     fn is_in(&self, user: UserId, group: UserId) -> bool {
         self.living(user).is_some_and(|member| member.groups.contains(&group))
+            || self.mapped_groups(user).contains(&group)
     }
 }
 
 /// Queries for authentication and for listing users and permissions.
 impl State {
-    /// Whether a user has ever been added. Until then, a loopback address requires no key (S3). Removing the last user
-    /// or key does not disable authentication again.
+    /// Whether a user or an issuer has ever been added. Until then, a loopback address requires no key (S3). Removing
+    /// the last user or key does not disable authentication again.
     pub fn has_users(&self) -> bool {
-        self.members.values().any(|member| member.kind == Kind::User)
+        self.has_had_issuer || self.members.values().any(|member| member.kind == Kind::User)
     }
 
     /// Looks up a key that has not expired.

@@ -72,6 +72,8 @@ pub struct Observed {
     pub directory: Option<Directory>,
     pub certificate_expiry: Option<Timestamp>,
     pub key_expiry: Option<Timestamp>,
+    /// The issuers whose keys cannot be fetched, each with the reason.
+    pub issuers: Vec<(String, String)>,
     /// What the user lacks permission to see. The page makes no claims about these.
     pub hidden: Vec<&'static str>,
 }
@@ -121,6 +123,13 @@ pub fn alerts(seen: &Observed) -> Vec<Alert> {
     alerts.extend(first_of(seen.remotes.iter().filter_map(remote), "remotes have a problem", "remotes"));
     let of_directory = seen.directory.iter().flat_map(directory_alerts::all);
     alerts.extend(first_of(of_directory, "problems concern the directory", "topology"));
+    let issuers = seen.issuers.iter().map(|(name, problem)| Alert {
+        urgency: Urgency::Soon,
+        title: format!("The identity provider {name} is unusable"),
+        text: format!("{}. Tokens with a new signing key are refused meanwhile.", visible(problem)),
+        remedy: Remedy::Command(format!("handfast issuer show {name}")),
+    });
+    alerts.extend(first_of(issuers, "identity providers are unusable", "users"));
     alerts.extend(disk(&seen.gauges));
     alerts.extend(stored(&seen.gauges));
     let full = seen.full.iter().map(|queue| Alert {

@@ -18,7 +18,7 @@
 //! | `audit` | the audit log |
 //! | `definitions` | exporting the server's configuration, and applying a file |
 //! | `topology`, `directory`, `map`, `directory_alerts` | the members of the cluster, and the directory with its map |
-//! | `login`, `user` | console sessions, and a client with the user's permissions |
+//! | `login`, `oidc`, `user` | console sessions, and a client with the user's permissions |
 //! | `history`, `chart` | recent metrics and their charts |
 //! | `layout`, `pager`, `fields`, `format`, `error` | navigation, pagination, form fields, formatting and error pages |
 
@@ -47,6 +47,7 @@ mod map;
 mod members;
 mod message;
 mod notable;
+mod oidc;
 mod overview;
 mod pager;
 mod permissions;
@@ -106,7 +107,7 @@ const PAGE_PATHS: &[&str] = &[
     "/users",
 ];
 
-const PUBLIC_PATHS: [&str; 4] = ["/sign-in", "/style.css", "/script.js", "/icon.svg"];
+const PUBLIC_PATHS: [&str; 6] = ["/sign-in", "/oidc-login", "/oidc-callback", "/style.css", "/script.js", "/icon.svg"];
 
 /// Pages may load only the console's own style sheet, script and icon, and submit forms only to this server.
 const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; \
@@ -163,6 +164,8 @@ pub fn routes(sessions: Sessions, role: Role) -> Router {
         .route("/definitions", get(definitions::show).post(definitions::act))
         .route("/topology", get(topology::show))
         .route("/sign-in", get(login::show).post(login::log_in))
+        .route("/oidc-login", get(oidc::begin))
+        .route("/oidc-callback", get(oidc::finish))
         .route("/sign-out", post(login::log_out))
         .layer(from_fn(only_own_forms))
         .route("/style.css", get(async || asset("text/css", include_str!("style.css"))))

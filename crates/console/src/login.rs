@@ -17,7 +17,20 @@ struct LoginPage {
     /// The secret of a link; empty without one.
     link: String,
     has_users: bool,
+    /// The issuers at which people can log in.
+    issuers: Vec<String>,
     problem: String,
+}
+
+fn login_page(console: &Console, link: &str, problem: String) -> Response {
+    let authenticator = &console.sessions.resources.stats.authenticator;
+    let (has_users, issuers) = (authenticator.has_users(), authenticator.console_issuers());
+    page(&LoginPage { link: link.to_owned(), has_users, issuers, problem })
+}
+
+/// Shows the login page again, with the reason for a failed login.
+pub fn refused(console: &Console, problem: String) -> Response {
+    (StatusCode::UNAUTHORIZED, login_page(console, "", problem)).into_response()
 }
 
 pub async fn show(
@@ -28,11 +41,12 @@ pub async fn show(
 ) -> Response {
     let authenticator = &console.sessions.resources.stats.authenticator;
     // A link may belong to a different user than the current session.
-    if fields.text("link").is_empty() && authenticator.authenticate_console(&connection, &headers).is_ok() {
+    if fields.text("link").is_empty()
+        && authenticator.authenticate_console(&console.sessions.core, &connection, &headers).await.is_ok()
+    {
         return Redirect::to("./").into_response();
     }
-    let has_users = authenticator.has_users();
-    page(&LoginPage { link: fields.text("link").to_owned(), has_users, problem: String::new() })
+    login_page(&console, fields.text("link"), String::new())
 }
 
 pub async fn log_in(
@@ -43,8 +57,7 @@ pub async fn log_in(
 ) -> Result<Response, PageError> {
     let authenticator = &console.sessions.resources.stats.authenticator;
     let principal: Result<Principal, String> = match fields.text("link") {
-        "" => with_key(fields.text("key").trim())
-            .and_then(|shown| authenticator.admit(&connection, &shown).map_err(|refused| refused.to_string())),
+        "" => with_key(&console, &connection, fields.text("key").trim()).await,
         link => authenticator.console_sessions.open_link(link).ok_or_else(|| {
             "this link has already been used or is older than 10 minutes; create a new one with: handfast console"
                 .to_owned()
@@ -52,10 +65,7 @@ pub async fn log_in(
     };
     let principal = match principal {
         Ok(principal) => principal,
-        Err(problem) => {
-            let shown = page(&LoginPage { link: String::new(), has_users: authenticator.has_users(), problem });
-            return Ok((StatusCode::UNAUTHORIZED, shown).into_response());
-        }
+        Err(problem) => return Ok(refused(&console, problem)),
     };
     // End any previous session, because the browser would keep sending its cookie first.
     authenticator.console_sessions.sign_out(&headers);
@@ -67,10 +77,11 @@ pub async fn log_in(
     Ok(([(header::SET_COOKIE, cookie)], Redirect::to("./")).into_response())
 }
 
-/// Builds request headers that present this key.
-fn with_key(key: &str) -> Result<HeaderMap, String> {
+/// Authenticates as if the request had presented this key or token.
+async fn with_key(console: &Console, connection: &ConnectionInfo, key: &str) -> Result<Principal, String> {
     let value = HeaderValue::try_from(format!("Bearer {key}")).map_err(|_| "invalid key".to_owned())?;
-    Ok(HeaderMap::from_iter([(header::AUTHORIZATION, value)]))
+    let (headers, stats) = (HeaderMap::from_iter([(header::AUTHORIZATION, value)]), &console.sessions.resources.stats);
+    stats.authenticator.authenticate(&stats.core, connection, &headers).await.map_err(|refused| refused.to_string())
 }
 
 pub async fn log_out(State(console): State<Console>, headers: HeaderMap) -> Response {

@@ -229,6 +229,7 @@ async fn observe(
         directory: if may { Directory::read(console, client).await? } else { None },
         unread: unread(console, queues).await?,
         certificate_expiry: ends(certificate),
+        issuers: if may { stats.authenticator.issuer_problems() } else { Vec::new() },
         key_expiry: ends(stats.authenticator.earliest_key_expiry()),
         gauges: gauges.unwrap_or_default(),
     })

@@ -24,6 +24,8 @@ impl Problems {
         let slow = ConnectionFilter::new().held_for(LOCKED_FOR).limit(LISTED_OF_KIND as u32);
         let slow = problems.part("consumers", client.connections(slow).await)?;
         let directory = problems.part("the directory", tokio::try_join!(client.directory(), client.machines()))?;
+        // The list needs another permission than the rest of the status.
+        let issuers = client.issuers().await.unwrap_or_default().into_iter();
         let mut seen = Observed {
             now: overview.started_at.after(overview.uptime),
             gauges: overview.gauges.clone(),
@@ -34,6 +36,7 @@ impl Problems {
             cluster: problems.part("members", client.members().await)?.filter(|view| view.members.len() > 1),
             slow_consumers: slow.map(|page| (page.connections, page.total)).unwrap_or_default(),
             directory: directory.map(|(status, machines)| Directory { status, machines }),
+            issuers: issuers.filter_map(|issuer| Some((issuer.name, issuer.problem?))).collect(),
             ..Observed::default()
         };
         let queues = problems.part("queues", client.queues_after(None, STATUS_QUEUES_MAX).await)?;

@@ -3,7 +3,7 @@
 use askama::Template;
 use axum::extract::State;
 use axum::response::Response;
-use handfast_client::{KeyId, PublicKey, Rights, RightsOn, RightsView, UserKeyView, UserView};
+use handfast_client::{AccountView, KeyId, PublicKey, Rights, RightsOn, RightsView, UserKeyView, UserView};
 use handfast_server::wall_clock;
 
 use super::error::PageError;
@@ -12,7 +12,7 @@ use super::format::{RelativeTime, visible};
 use super::layout::{At, Layout};
 use super::pager::Pager;
 use super::user::{ConsoleUser, if_allowed};
-use super::users::{ADMINISTRATORS, KeyPage, is_locked_out, new_key};
+use super::users::{ADMINISTRATORS, KeyPage, is_locked_out, mapped_groups, new_key};
 use super::{Console, page};
 
 /// The built-in group of all users.
@@ -26,6 +26,8 @@ struct UserPage {
     is_locked_out: bool,
     keys: Vec<KeyRow>,
     certificates: Vec<String>,
+    /// The user's accounts, each with the name of its issuer.
+    accounts: Vec<(String, AccountView)>,
     /// Each signing key, with the time at which it was dropped.
     signing_keys: Vec<(KeyId, Option<RelativeTime>)>,
     /// The members of a group.
@@ -52,7 +54,24 @@ pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fie
     let views = client.users().await?;
     let view = views.iter().find(|view| view.name == name).cloned();
     let view = view.ok_or_else(|| PageError::not_found(format!("there is no user or group {name}")))?;
-    let members = views.into_iter().filter(|other| other.groups.contains(&name)).map(|other| other.name).collect();
+    let issuers = client.issuers().await?;
+    let mapped = mapped_groups(&issuers);
+    let with_mapped = |mut view: UserView| {
+        view.groups.extend_from_slice(mapped.get(view.name.as_str()).copied().unwrap_or_default());
+        view
+    };
+    let with_all_groups = with_mapped(view.clone());
+    let mut accounts = Vec::new();
+    for issuer in &issuers {
+        accounts
+            .extend(issuer.accounts.iter().filter(|it| it.user == name).map(|it| (issuer.name.clone(), it.clone())));
+    }
+    let members = views
+        .into_iter()
+        .map(with_mapped)
+        .filter(|other| other.groups.contains(&name))
+        .map(|other| other.name)
+        .collect();
     let (members, pager) = Pager::cut(members, &fields, "user", &[("name", &name)]);
     let queue = fields.given("queue");
     let lines = match queue {
@@ -69,15 +88,16 @@ pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fie
     };
     Ok(page(&UserPage {
         frame: Layout::new(&console, &user, &fields, At::Users, name).await?,
-        is_locked_out: is_locked_out(&view),
+        is_locked_out: is_locked_out(&view) && accounts.is_empty(),
+        accounts,
         keys: view.keys.iter().map(key).collect(),
         certificates: view.certificates.iter().map(|subject| visible(subject)).collect(),
         signing_keys,
         members,
         pager,
-        on_manager: effective(&view, RightsOn::QueueManager, &client.rights(None).await?),
+        on_manager: effective(&with_all_groups, RightsOn::QueueManager, &client.rights(None).await?),
         queue: visible(queue.unwrap_or_default()),
-        on_queue: lines.map(|lines| effective(&view, RightsOn::Queue, &lines)),
+        on_queue: lines.map(|lines| effective(&with_all_groups, RightsOn::Queue, &lines)),
         may_change: user.may(&console, Rights::SET_PERMISSIONS),
         view,
     }))

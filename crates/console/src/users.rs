@@ -1,9 +1,11 @@
 //! The list of users and groups, with the forms that create them and the permissions on the queue manager.
 
+use std::collections::BTreeMap;
+
 use askama::Template;
 use axum::extract::State;
 use axum::response::Response;
-use handfast_client::{MadeKey, NewKey, Rights, RightsOn, UserView};
+use handfast_client::{IssuerView, MadeKey, NewKey, Rights, RightsOn, UserView};
 use handfast_protocol::parse_duration;
 use handfast_server::wall_clock;
 
@@ -24,6 +26,7 @@ struct UsersPage {
     frame: Layout,
     search: String,
     rows: Vec<UserRow>,
+    issuers: Vec<IssuerView>,
     pager: Pager,
     permissions: Permissions,
     may_change: bool,
@@ -53,16 +56,26 @@ pub fn is_locked_out(view: &UserView) -> bool {
     !view.is_group && view.certificates.is_empty() && view.keys.iter().all(|key| key.ends.is_some_and(|at| at <= now))
 }
 
+/// Returns each user who has an account at an issuer, with the groups from its tokens.
+pub fn mapped_groups(issuers: &[IssuerView]) -> BTreeMap<&str, &[String]> {
+    let accounts = issuers.iter().flat_map(|issuer| &issuer.accounts);
+    accounts.map(|account| (account.user.as_str(), account.groups.as_slice())).collect()
+}
+
 pub async fn list(State(console): State<Console>, user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
     let search = fields.text("search").trim();
     let (mut views, wanted) = (user.client.users().await?, search.to_lowercase());
     views.retain(|view| view.name.to_lowercase().contains(&wanted));
     views.sort_unstable_by(|one, other| one.name.cmp(&other.name));
     let (views, pager) = Pager::cut(views, &fields, "users", &[("search", search)]);
+    let issuers = user.client.issuers().await?;
+    let mapped = mapped_groups(&issuers);
     let row = |view: UserView| UserRow {
-        is_locked_out: is_locked_out(&view),
+        is_locked_out: is_locked_out(&view) && !mapped.contains_key(view.name.as_str()),
         is_group: view.is_group,
-        groups: view.groups.join(", "),
+        groups: [view.groups.as_slice(), mapped.get(view.name.as_str()).copied().unwrap_or_default()]
+            .concat()
+            .join(", "),
         keys: view.keys.len(),
         name: view.name,
     };
@@ -70,6 +83,7 @@ pub async fn list(State(console): State<Console>, user: ConsoleUser, fields: Fie
         frame: Layout::new(&console, &user, &fields, At::Users, "Users").await?,
         search: search.to_owned(),
         rows: views.into_iter().map(row).collect(),
+        issuers,
         pager,
         permissions: Permissions::new(RightsOn::QueueManager, &user.client.rights(None).await?),
         may_change: user.may(&console, Rights::SET_PERMISSIONS),

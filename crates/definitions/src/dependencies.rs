@@ -87,6 +87,9 @@ impl Comparison<'_> {
         let server = self.server;
         Some(match request {
             Request::Certificate { subject, .. } => (Link::Identity, bound.contains(subject)),
+            Request::Issuer(name, _) => (Link::Identity, server.issuers.contains_key(name)),
+            Request::Subject(bind) => (Link::Identity, bind.remove),
+            Request::MappedGroup(map) => (Link::Identity, map.remove),
             Request::Remote(name, _) => (Link::Identity, server.remotes.contains_key(name)),
             Request::Membership { joins, .. } => (Link::Membership, !joins),
             // What an interrupted plan leaves behind is no loss: the creator's permissions, and CreateQueue of everyone.

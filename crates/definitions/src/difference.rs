@@ -134,6 +134,7 @@ impl Comparison<'_> {
     fn access_steps(&self) -> Vec<Step> {
         let mut steps = Vec::new();
         self.members(&mut steps);
+        self.issuers(&mut steps);
         self.permissions(&mut steps);
         steps
     }
@@ -408,12 +409,12 @@ pub(crate) fn change(action: AuditAction, object: &impl Display, detail: impl In
     ChangeRecord { action: action.as_str().to_owned(), object: object.to_string(), detail: detail.into() }
 }
 
-fn step(action: AuditAction, object: &impl Display, detail: impl Into<String>, request: Request) -> Step {
+pub(crate) fn step(action: AuditAction, object: &impl Display, detail: impl Into<String>, request: Request) -> Step {
     Step { changes: vec![change(action, object, detail)], request }
 }
 
 /// In the words of the audit log.
-fn changed(name: &str, before: impl Display, after: impl Display) -> String {
+pub(crate) fn changed(name: &str, before: impl Display, after: impl Display) -> String {
     let [before, after] =
         [before.to_string(), after.to_string()].map(|text| if text.is_empty() { "none".into() } else { text });
     format!("{name}: {before} -> {after}")

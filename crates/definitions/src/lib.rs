@@ -6,6 +6,7 @@
 
 mod dependencies;
 mod difference;
+mod issuers;
 mod model;
 mod order;
 mod parse;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use handfast_client::IssuerSettings;
 use handfast_protocol::{
     EncodedKey, Filter, QueueName, RemoteName, ResourceKind, ResourceName, Rights, SchemaName, SettingsInForce,
     UserName,
@@ -25,6 +26,7 @@ pub struct Definitions {
     pub(crate) caller: Option<UserName>,
     pub(crate) groups: BTreeMap<UserName, Group>,
     pub(crate) users: BTreeMap<UserName, User>,
+    pub(crate) issuers: BTreeMap<String, Issuer>,
     /// The signing keys that a server has had, and cannot register again.
     pub(crate) dropped_keys: BTreeSet<EncodedKey>,
     /// The permissions on the queue manager, which has no owner.
@@ -66,6 +68,17 @@ pub(crate) struct User {
     /// The current ones.
     pub signing_keys: Option<BTreeSet<EncodedKey>>,
     pub key_file: Option<PathBuf>,
+}
+
+/// Pairs of a user and a subject, or of a group and a value of the groups claim.
+pub(crate) type Mappings = BTreeSet<(UserName, String)>;
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Issuer {
+    pub settings: IssuerSettings,
+    /// The bound subjects. Automatic accounts are no definitions.
+    pub users: Option<Mappings>,
+    pub groups: Option<Mappings>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -126,8 +139,9 @@ impl Definitions {
         grantee == user || grantee.as_str() == EVERYONE || groups.is_some_and(|groups| groups.contains(grantee))
     }
 
+    /// Whether the definitions turn authentication on.
     pub fn has_users(&self) -> bool {
-        !self.users.is_empty()
+        !self.users.is_empty() || !self.issuers.is_empty()
     }
 
     pub fn remotes(&self) -> impl Iterator<Item = &RemoteName> {

@@ -71,6 +71,7 @@ impl Comparison<'_> {
             Request::AddUser(_)
             | Request::AddGroup(_)
             | Request::SigningKey(..)
+            | Request::Issuer(..)
             | Request::Membership { joins: true, .. } => Stage::Members,
             Request::Remote(..) | Request::CreateQueue(..) => Stage::Objects,
             Request::Permission(_, AccessChange::Grant(..) | AccessChange::Owner(..)) => Stage::Gains,
@@ -97,6 +98,9 @@ impl Comparison<'_> {
                 }
             }
             Request::Membership { user, .. } if !server.is_caller(user) => Stage::Losses,
+            // The caller may be an administrator through this mapping.
+            Request::MappedGroup(map) if map.remove && map.group == ADMINISTRATORS => Stage::OwnAdministration,
+            Request::Subject(_) | Request::MappedGroup(_) => Stage::Certificates,
             Request::Resource(..) => Stage::Resources,
             Request::Membership { group, .. } if group.as_str() == ADMINISTRATORS => Stage::OwnAdministration,
             Request::Membership { .. } | Request::Certificate { .. } => Stage::OwnGroupsAndCertificates,

@@ -18,8 +18,8 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use crate::model::{
-    ADMINISTRATORS, Definitions, EVERYONE, Group, Permissions, Queue, Referred, Remote, Resource, Subscription, User,
-    defaults_of,
+    ADMINISTRATORS, Definitions, EVERYONE, Group, Issuer, Mappings, Permissions, Queue, Referred, Remote, Resource,
+    Subscription, User, defaults_of,
 };
 use crate::screen::{SECTIONS, screen};
 use crate::{FILE_BYTES_MAX, Invalid};
@@ -143,6 +143,7 @@ impl Definitions {
             let (items, read): (_, Read) = match section.key {
                 "groups" => (section.elements()?, Definitions::read_group),
                 "users" => (section.entries()?, Definitions::read_user),
+                "issuers" => (section.entries()?, Definitions::read_issuer),
                 "permissions" => (vec![section], Definitions::read_manager),
                 "remotes" => (section.entries()?, Definitions::read_remote),
                 "queues" => (section.entries()?, Definitions::read_queue),
@@ -198,6 +199,43 @@ impl Definitions {
         }
         self.users.insert(name, user);
         Ok(())
+    }
+
+    fn read_issuer(&mut self, item: Item<'_>) -> Result<(), Invalid> {
+        let mut issuer = Issuer::default();
+        for entry in item.entries()? {
+            match entry.key {
+                "url" => issuer.settings.url = without_secret(entry)?,
+                "audience" => issuer.settings.audience = entry.text()?.into(),
+                "console-client" => issuer.settings.console_client = Some(entry.text()?.into()),
+                "groups-claim" => issuer.settings.groups_claim = Some(entry.text()?.into()),
+                "ca" => issuer.settings.ca = Some(entry.text()?.into()),
+                "users" => issuer.users = Some(self.read_mappings(entry, Referred::User)?),
+                "groups" => issuer.groups = Some(self.read_mappings(entry, Referred::Group)?),
+                _ => return Err(entry.unknown("url, audience, console-client, groups-claim, ca, users, groups")),
+            }
+        }
+        if item.key.is_empty() || issuer.settings.url.is_empty() || issuer.settings.audience.is_empty() {
+            return Err(item.invalid("an issuer needs a name, a url and an audience"));
+        }
+        let mut subjects = BTreeSet::new();
+        if let Some((_, subject)) = issuer.users.iter().flatten().find(|(_, subject)| !subjects.insert(subject.clone()))
+        {
+            return Err(item.invalid(format_args!("two users have the subject {subject:?}")));
+        }
+        self.issuers.insert(item.key.to_owned(), issuer);
+        Ok(())
+    }
+
+    fn read_mappings(&mut self, item: Item<'_>, referred: Referred) -> Result<Mappings, Invalid> {
+        let mut mappings = Mappings::new();
+        for entry in item.entries()? {
+            let name = self.refer(entry, entry.key, referred)?;
+            for element in entry.elements()? {
+                mappings.insert((name.clone(), element.text()?.to_owned()));
+            }
+        }
+        Ok(mappings)
     }
 
     fn read_manager(&mut self, item: Item<'_>) -> Result<(), Invalid> {

@@ -5,7 +5,7 @@ use std::fmt::{self, Display, Formatter};
 use handfast_protocol::settings::{Figure, SETTINGS, SettingRow};
 use handfast_protocol::{Filter, QueueName, RightsOn, SettingsInForce};
 
-use crate::model::{Definitions, Permissions, Queue, defaults_of};
+use crate::model::{Definitions, Issuer, Permissions, Queue, defaults_of};
 
 impl Display for Definitions {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
@@ -20,6 +20,7 @@ impl Display for Definitions {
             lines.extend(user.signing_keys.iter().map(|keys| format!("signing-keys = {}", array(keys))));
             tables.push(lines);
         }
+        tables.extend(self.issuers.iter().map(|(name, issuer)| of_issuer(name, issuer)));
         if let Some(permissions) = &self.manager.permissions {
             tables.push(
                 ["[permissions]".to_owned()].into_iter().chain(grants(permissions, RightsOn::QueueManager)).collect(),
@@ -53,6 +54,20 @@ impl Display for Definitions {
         }
         f.write_str(&tables.iter().map(|lines| lines.join("\n") + "\n").collect::<Vec<_>>().join("\n"))
     }
+}
+
+fn of_issuer(name: &str, Issuer { settings, users, groups }: &Issuer) -> Vec<String> {
+    let mut lines = vec![format!("[issuers.{}]", key(&name))];
+    let settings = crate::issuers::by_key(settings).into_iter();
+    lines.extend(settings.filter_map(|(name, value)| Some(format!("{name} = {}", quoted(value?)))));
+    for (table, mappings) in [("users", users), ("groups", groups)] {
+        let Some(mappings) = mappings else { continue };
+        lines.extend(mappings.is_empty().then(|| format!("{table} = {{}}")));
+        for of_one in Vec::from_iter(mappings).chunk_by(|one, next| one.0 == next.0) {
+            lines.push(format!("{table}.{} = {}", key(&of_one[0].0), array(of_one.iter().map(|(_, text)| text))));
+        }
+    }
+    lines
 }
 
 fn of_filter(filter: &Filter) -> String {

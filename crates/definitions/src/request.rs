@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use handfast_client::{Handfast, NewResource, RequestError};
+use handfast_client::{Handfast, IssuerSettings, NewResource, RequestError};
 use handfast_protocol::{EncodedKey, Filter, QueueName, RemoteName, ResourceName, Rights, Settings, UserName};
 use handfast_wire::v1::request::Ask;
 use handfast_wire::v1::{self, change_access::Change};
@@ -23,6 +23,9 @@ pub(crate) enum Request {
         user: Option<UserName>,
     },
     SigningKey(UserName, EncodedKey),
+    Issuer(String, IssuerSettings),
+    Subject(v1::BindSubject),
+    MappedGroup(v1::MapGroup),
     Remote(RemoteName, Remote),
     CreateQueue(QueueName, Settings),
     SetQueue(QueueName, Settings),
@@ -107,6 +110,9 @@ impl Request {
                 let user = user.as_ref().map(UserName::to_string);
                 access(Change::BindCertificate(v1::BindCertificate { name: subject.clone(), user }))
             }
+            Request::Issuer(name, settings) => access(settings.clone().into_change(name)),
+            Request::Subject(bind) => access(Change::BindSubject(bind.clone())),
+            Request::MappedGroup(map) => access(Change::MapGroup(map.clone())),
             Request::SigningKey(user, key) => {
                 let public_key = key.der().to_vec().into();
                 access(Change::AddSigningKey(v1::AddSigningKey { user: user.to_string(), public_key }))

@@ -11,7 +11,8 @@ const PIECE_BYTES: usize = 256 << 10;
 const PARSED_BYTES_MAX: usize = 1 << 30;
 
 /// The keys at the top of a file.
-pub const SECTIONS: [&str; 7] = ["groups", "users", "permissions", "remotes", "queues", "subscriptions", "resources"];
+pub const SECTIONS: [&str; 8] =
+    ["groups", "users", "issuers", "permissions", "remotes", "queues", "subscriptions", "resources"];
 
 /// Reads runs of whole tables on their own. In a valid file, each of them is valid.
 pub fn screen<T>(text: &str, read: impl Fn(&str) -> Result<T, Invalid>) -> Result<(), Invalid> {

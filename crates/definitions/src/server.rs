@@ -8,7 +8,9 @@ use handfast_protocol::settings::FormValues;
 use handfast_protocol::{Filter, QueueName, RemoteName, ResourceKind, Rights, SchemaName, SettingsInForce, UserName};
 
 use crate::difference::Comparison;
-use crate::model::{Access, Definitions, Group, Permissions, Queue, Remote, Resource, Subscription, User, defaults_of};
+use crate::model::{
+    Access, Definitions, Group, Issuer, Permissions, Queue, Remote, Resource, Subscription, User, defaults_of,
+};
 
 /// The number of requests for permissions that are in flight together.
 const PIPELINED: usize = 64;
@@ -67,7 +69,7 @@ fn is_set(access: &Access) -> bool {
 /// Reads no more than `file` needs, so that a user who may only create queues can apply a file of queues.
 pub(crate) async fn read_for(client: &Handfast, file: &Definitions) -> Result<Definitions, RequestError> {
     let mut server = Definitions { caller: UserName::new(&client.own_user().await?).ok(), ..Definitions::default() };
-    if !file.users.is_empty() || !file.groups.is_empty() || !file.references.is_empty() {
+    if file.has_members() || !file.references.is_empty() {
         server.read_members(client).await?;
     }
     if file.users.values().any(|user| user.signing_keys.is_some()) {
@@ -136,6 +138,17 @@ impl Definitions {
                 let certificates = Some(view.certificates.into_iter().collect());
                 self.users.insert(name, User { groups, certificates, ..User::default() });
             }
+        }
+        self.read_issuers(client).await
+    }
+
+    async fn read_issuers(&mut self, client: &Handfast) -> Result<(), RequestError> {
+        for view in client.issuers().await? {
+            let bound = view.accounts.into_iter().filter(|account| !account.is_automatic);
+            let users = bound.filter_map(|it| Some((UserName::new(&it.user).ok()?, it.subject))).collect();
+            let groups = view.groups.into_iter().filter_map(|it| Some((UserName::new(&it.group).ok()?, it.value)));
+            let issuer = Issuer { settings: view.settings, users: Some(users), groups: Some(groups.collect()) };
+            self.issuers.insert(view.name, issuer);
         }
         Ok(())
     }

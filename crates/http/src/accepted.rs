@@ -98,7 +98,7 @@ impl Accepted {
 
     fn check_headers(&self, request: &Parts) -> Result<(), Problem> {
         let is_option = |name: &&HeaderName| name.as_str().starts_with(OWN) || **name == IDEMPOTENCY_KEY;
-        for name in request.headers.keys().filter(is_option) {
+        for name in request.headers.keys().filter(is_option).filter(|name| *name != handfast_wire::RENEWS_HEADER) {
             if !self.headers.iter().any(|known| known.eq_ignore_ascii_case(name.as_str())) {
                 return Err(self.unknown_header(name));
             }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use axum::http::{StatusCode, header};
-use futures_util::FutureExt;
 use handfast_client::{Handfast, InProcess, RefusalCode, ServerFrames};
 use handfast_protocol::UserId;
 use handfast_wire::v1;
@@ -39,11 +38,15 @@ impl Caller {
         self.sessions.core.users().borrow().is_administrator(self.user())
     }
 
+    /// Whether the request's credential would still be accepted.
+    pub fn is_authenticated(&self) -> bool {
+        self.sessions.resources.stats.authenticator.is_valid(&self.principal)
+    }
+
     /// Replaces `problem` with a 401 if the caller's key has since been revoked or has expired, which closes the
     /// caller's sessions.
     pub fn or_unauthenticated(&self, problem: Problem) -> Problem {
-        let revoked = self.sessions.resources.stats.authenticator.clone().revoked(self.principal.clone());
-        if revoked.now_or_never().is_none() {
+        if self.sessions.resources.stats.authenticator.is_valid(&self.principal.without_token_expiry()) {
             return problem;
         }
         let text = "the credentials are no longer valid, and the transaction was rolled back; use a valid key";
@@ -91,7 +94,9 @@ impl SessionWatch {
 impl InProcess for Caller {
     fn open(&self, frames: mpsc::Receiver<v1::ClientFrames>) -> ServerFrames {
         let transport = Transport::Http { user_agent: Arc::clone(&self.user_agent) };
-        Box::pin(self.sessions.open(transport, ReceiverStream::new(frames).map(Ok), self.principal.clone()))
+        // A transaction outlasts the token of its first request, because each later request brings its own (S36).
+        let principal = self.principal.without_token_expiry();
+        Box::pin(self.sessions.open(transport, ReceiverStream::new(frames).map(Ok), principal))
     }
 }
 

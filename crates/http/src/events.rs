@@ -25,6 +25,7 @@ use super::{Gateway, Problem};
 /// The events of one client.
 struct EventStream {
     client: Handfast,
+    caller: Caller,
     /// Becomes `true` when the server stops.
     stopping: watch::Receiver<bool>,
     last_sent: LastSent,
@@ -54,6 +55,7 @@ pub async fn events(State(gateway): State<Gateway>, caller: Caller) -> Result<Re
     let permit = gateway.transactions.permit(caller.user())?;
     let mut watch = EventStream {
         client: caller.client().await?,
+        caller,
         stopping: gateway.sessions.stopping.clone(),
         last_sent: LastSent::default(),
         pending: VecDeque::new(),
@@ -77,6 +79,9 @@ impl EventStream {
             tokio::select! {
                 _ = self.stopping.wait_for(|stopping| *stopping) => return None,
                 () = tokio::time::sleep(self.pause) => {}
+            }
+            if !self.caller.is_authenticated() {
+                return None;
             }
             self.poll().await.ok()?;
         }

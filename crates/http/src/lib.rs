@@ -19,6 +19,7 @@ mod enlist;
 mod events;
 mod fixtures;
 mod forms;
+mod issuers;
 mod limits;
 mod machines;
 mod memory_budget;
@@ -213,6 +214,10 @@ fn described_routes() -> OpenApiRouter<Gateway> {
         .routes(routes!(users::join, users::leave))
         .routes(routes!(users::add_key))
         .routes(routes!(users::drop_key))
+        .routes(routes!(issuers::list))
+        .routes(routes!(issuers::add, issuers::remove))
+        .routes(routes!(issuers::bind, issuers::unbind))
+        .routes(routes!(issuers::map, issuers::unmap))
         .routes(routes!(rights::of_manager, rights::change_of_manager))
         .routes(routes!(rights::of_queue, rights::change_of_queue))
         .routes(routes!(audit::list))

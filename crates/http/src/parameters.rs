@@ -150,6 +150,9 @@ texts_in_path! {
     NetworkInPath: "network", "The name of the network";
     UserInPath: "user", "The name of the user";
     GroupInPath: "group", "The name of the group";
+    IssuerInPath: "issuer", "The name of the issuer";
+    SubjectInPath: "subject", "The claim `sub` of the account";
+    ValueInPath: "value", "A value of the issuer's groups claim";
     ApiKeyInPath: "key", "The ID of the key, as the list of users shows it";
 }
 

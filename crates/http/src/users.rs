@@ -54,7 +54,7 @@ pub struct UserRemoval {
     heir: Option<String>,
 }
 
-fn changed(user: &str, action: &'static str) -> Response {
+pub fn changed(user: &str, action: &'static str) -> Response {
     Json(UserChanged { user, action }).into_response()
 }
 

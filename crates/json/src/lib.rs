@@ -21,6 +21,7 @@
 //! - The audit log: [`AuditEntryRecord`]
 //! - Definitions: [`DefinitionsApplied`], [`ChangeRecord`]
 //! - Clusters: [`MemberRecord`], [`MemberChanged`], [`MembersCompared`], [`MemberRecovered`]
+//! - OpenID Connect: [`IssuerRecord`], [`IssuerChanged`]
 //! - Users and permissions: [`UserRecord`], [`RightsRecord`], [`KeyRecord`], [`UserChanged`], [`RightsChanged`]
 //!
 //! The reports of triggers, benchmarks, crash tests and the demo are defined in the crates that produce them.
@@ -30,6 +31,7 @@ mod connection;
 mod definitions;
 mod directory;
 mod encoded;
+mod issuer;
 mod key_pair;
 mod member;
 mod message;
@@ -50,6 +52,7 @@ pub use definitions::{ChangeRecord, DefinitionsApplied};
 pub use directory::{
     DirectoryChanged, DirectoryRecord, InvitationRecord, MachineRecord, PublicQueueRecord, RouteRecord, SiteRecord,
 };
+pub use issuer::{AccountRecord, GroupMappingRecord, IssuerChanged, IssuerRecord};
 pub use key_pair::{KeyPairCreated, RecipientRecord, SigningKeyChanged, SigningKeyRecord};
 pub use member::{ChecksumRecord, MemberChanged, MemberRecord, MemberRecovered, MembersCompared};
 pub use message::{

@@ -58,6 +58,14 @@ mutants! {
     AuthorizesOnlyAtConnect = "authorizes-only-at-connect",
     /// Receiving does not require the receive permission.
     SkipsPermissionCheck = "skips-permission-check",
+    /// A new account becomes the user who has its name (S32).
+    IdentifiesByName = "identifies-by-name",
+    /// An account that a mapped group has admitted stays admitted without one (S32).
+    AdmitsWithoutGroup = "admits-without-group",
+    /// An older token replaces the groups of a newer one (S33).
+    BelievesOlderTokens = "believes-older-tokens",
+    /// A user whom a mapped group has created can get a key (S33).
+    GivesKeysToAccounts = "gives-keys-to-accounts",
     /// A valid signature counts whoever the key belongs to, and also after it was dropped (S22).
     AdmitsAnyKey = "admits-any-key",
     /// A queue that requires signatures takes one that was made for another queue (S18).

@@ -174,5 +174,8 @@ pub const ACTIVITY_LISTED_MAX: usize = 20;
 /// The size of the messages that are read for one page of held messages.
 pub const HELD_PAGE_BYTES: u64 = 4 << 20;
 
+/// The first level with OpenID Connect issuers.
+pub const ISSUERS_LEVEL: u16 = 26;
+
 /// The first level that records which definition files the server has applied.
 pub const DEFINITIONS_LEVEL: u16 = 19;

@@ -9,5 +9,7 @@ mod classes;
 mod permissions;
 
 pub(crate) use classes::{Effect, effect, holds_memory, shows_bodies};
-pub use classes::{ResponseSize, is_commit, requires_queue_manager, requires_session, response_size, shrink_batch};
+pub use classes::{
+    ResponseSize, begins_transaction, is_commit, requires_queue_manager, requires_session, response_size, shrink_batch,
+};
 pub(crate) use permissions::{Ownership, Permission, Requirements, required_permissions};

@@ -132,6 +132,9 @@ impl Request {
         if let Request::Queue(Subscription(request)) = self {
             return matches!(request.change, queues::SubscriptionChange::Add(_) | queues::SubscriptionChange::OnDemand);
         }
+        if let Request::Access(access::Request::Issuer { change, .. }) = self {
+            return **change != access::IssuerChange::Remove;
+        }
         matches!(
             self,
             Request::Queue(CreateQueue { .. } | SetQueue { .. } | SetFilters(_))

@@ -81,6 +81,7 @@ impl Request {
                 | access::Request::DropSigningKey { .. }
                 | access::Request::ListSigningKeys { .. }
                 | access::Request::ListMembers
+                | access::Request::Issuer { .. }
                 | access::Request::NoteDefinitions { .. }
                 | access::Request::May { .. } => None,
             },

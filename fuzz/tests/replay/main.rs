@@ -83,6 +83,11 @@ fn names() {
 }
 
 #[test]
+fn oidc() {
+    replay("oidc");
+}
+
+#[test]
 fn trace_context() {
     replay("trace_context");
 }

@@ -43,6 +43,8 @@ pub enum Malformed {
     Anchor,
     #[error("a stall has at most 100 messages, and a checkpoint of at most 32 KiB")]
     StallTooLarge,
+    #[error("{0}")]
+    Issuer(String),
     #[error("more ids than the {count} messages of a send")]
     TooManyIds { count: usize },
     #[error("an id for --once is 1 to 128 bytes without control characters; this one is not: {0:?}")]

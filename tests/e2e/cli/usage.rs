@@ -31,6 +31,7 @@ fn help_and_version_are_there_for_every_command() {
         "resource",
         "transaction",
         "user",
+        "issuer",
         "audit",
         "definitions",
         "keypair",

@@ -34,8 +34,14 @@ impl Session {
 
     /// On a connection of its own.
     pub async fn upgraded(address: &str) -> Session {
+        Session::upgraded_with(address, "").await
+    }
+
+    /// `headers`: further lines of the request, each with its line end.
+    pub async fn upgraded_with(address: &str, headers: &str) -> Session {
+        let request = [&UPGRADE[..UPGRADE.len() - 2], headers.as_bytes(), b"\r\n"].concat();
         let mut stream = TcpStream::connect(address).await.expect("the server listens");
-        stream.write_all(UPGRADE).await.expect("the server listens");
+        stream.write_all(&request).await.expect("the server listens");
         let mut head = Vec::new();
         while !head.ends_with(b"\r\n\r\n") {
             head.push(stream.read_u8().await.expect("it answers"));
@@ -102,6 +108,12 @@ impl Session {
     /// The frame id of the latest request.
     pub fn last_id(&self) -> u64 {
         self.next_id - 1
+    }
+
+    /// Waits until the server closes the session.
+    pub async fn closed(mut self) {
+        let next = tokio::time::timeout(std::time::Duration::from_secs(60), self.answers.next()).await;
+        assert_eq!(next, Ok(None));
     }
 
     /// Reads the next response.

@@ -6,6 +6,7 @@ Usage: write_fixture.py PROGRAMS levelN-COMMIT.tar.gz
 PROGRAMS is a directory with `handfast` and `handfast-coordinator`. The script needs PostgreSQL, libfaketime, `ip` and
 `unshare`. It runs in namespaces of its own, so the archive has no name or path of the host. The finished directory
 connects to no port: its remote and the other machine have no address, and its databases are at missing paths.
+Its issuers are at port 0, where nothing can listen.
 """
 
 import json
@@ -41,7 +42,7 @@ send = { queue = "receipts" }
 # The commands whose output the tests compare, besides those for each queue.
 SHOWN = """
 queue list, queue find, queue subscriptions news@berlin, dead-letter groups, transaction list, resource list, audit,
-user list, user rights, user signing-keys, remote list, directory show, machine list, site list
+user list, user rights, user signing-keys, remote list, directory show, machine list, site list, issuer list
 """
 # Fields that depend on the moment or on the program, or that are text for people, as COMMAND/FIELD/FIELD.
 UNSTABLE = re.compile(
@@ -237,6 +238,9 @@ def write_part(hq, hf, part):
         subscribe {part}-prices {part}-all
         queue create {part}-xa
     """)
+    # Definitions add an issuer without a discovery (6A, 6B).
+    Path("issuer.toml").write_text(f'issuers.{part} = {{ url = "http://127.0.0.1:0/{part}", audience = "handfast" }}')
+    hq.run(f"definitions apply issuer.toml\nuser oidc {part} {part} 4711\nuser oidc-group clerks {part} clerk")
     hq.run(f"queue set {part}-orders --dead-letter {part}-failed", HANDFAST_KEY=key)
     hq.run(f"send {part}-signed refused", code=1, HANDFAST_KEY=key)
     hf.send(f"{part}-prices", handfast.Message("large" * 60_000, headers={"region": "emea"}))

@@ -17,14 +17,16 @@ impl State {
             Command::Remove { member, heir } => {
                 self.remove(overlay, member, heir)?;
                 self.end_signing_keys(overlay, now, member);
+                self.remove_from_issuers(overlay, member);
                 Done::Changed
             }
+            Command::Issuer { name, change } => self.change_issuer(overlay, &name, *change)?,
             Command::AddSigningKey { user, key } => self.add_signing_key(overlay, user, key)?,
             Command::DropSigningKey { user, id } => self.drop_signing_key(overlay, now, user, id)?,
             Command::Join { member, group } => self.join(overlay, member, group)?,
             Command::Leave { member, group } => self.leave(overlay, member, group)?,
             Command::AddKey { user, key } => {
-                self.check_user(user)?;
+                self.check_takes_credentials(user)?;
                 self.check_key(Some(user), &key)?;
                 self.give_key(overlay, user, key)
             }
@@ -38,7 +40,7 @@ impl State {
             Command::BindCertificate { name, user } => {
                 check_text(&name)?;
                 if let Some(user) = user {
-                    self.check_user(user)?;
+                    self.check_takes_credentials(user)?;
                     too_many("names of certificates", self.certificates.len(), KEYS_MAX)?;
                 }
                 self.set_certificate(overlay, name, user);
@@ -106,7 +108,15 @@ impl State {
         }
     }
 
-    fn add(
+    /// With the first user, group or issuer, all users may create queues until an administrator revokes that.
+    pub(super) fn grant_defaults(&mut self, overlay: &mut Overlay<'_>) {
+        if self.members.len() == self.foreign.len() && !self.has_had_issuer {
+            let line = Grant { rights: Rights::CREATE_QUEUE, owns: false };
+            self.set_grant(overlay, On::MANAGER, UserId::EVERYONE, line);
+        }
+    }
+
+    pub(super) fn add(
         &mut self,
         overlay: &mut Overlay<'_>,
         name: UserName,
@@ -128,12 +138,7 @@ impl State {
         if let Some(key) = &key {
             self.check_key(None, key)?;
         }
-        if self.members.len() == self.foreign.len() {
-            // This is the first member ever. All users may create queues until an administrator revokes that
-            // permission.
-            let line = Grant { rights: Rights::CREATE_QUEUE, owns: false };
-            self.set_grant(overlay, On::MANAGER, UserId::EVERYONE, line);
-        }
+        self.grant_defaults(overlay);
         let id = self.next_id;
         self.put_next_id(overlay, UserId(id.0 + 1));
         self.by_name.insert(name.clone(), id);
@@ -201,6 +206,9 @@ impl State {
     fn leave(&mut self, overlay: &mut Overlay<'_>, id: UserId, group: UserId) -> Result<Done, Refused> {
         self.check_user(id)?;
         let mut member = self.members[&id].clone();
+        if self.mapped_groups(id).contains(&group) && !member.groups.contains(&group) {
+            return Err(Refused::AutomaticUser { name: member.name });
+        }
         member.groups.retain(|other| *other != group);
         self.put_member(overlay, id, member);
         Ok(Done::Changed)
@@ -278,7 +286,7 @@ impl State {
     }
 }
 
-fn check_text(text: &str) -> Result<(), Refused> {
+pub(super) fn check_text(text: &str) -> Result<(), Refused> {
     if text.len() > TEXT_BYTES_MAX { Err(Refused::TextTooLong { limit: TEXT_BYTES_MAX }) } else { Ok(()) }
 }
 

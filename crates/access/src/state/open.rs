@@ -9,6 +9,7 @@ use uuid::Uuid;
 
 use super::State;
 use crate::codec;
+use crate::issuer::{Account, Issuer};
 use crate::limits::DEFINITIONS_MAX;
 use crate::record::{Grant, Key, KeyHash, Kind, Member, On, SigningKey};
 
@@ -22,6 +23,9 @@ const GRANT: u8 = 0x63;
 const NEXT_ID: u8 = 0x65;
 const SIGNING_KEY: u8 = 0x68;
 const DEFINITIONS: u8 = 0x69;
+/// This byte alone records that there has been an issuer. Followed by a name, it is the key of that issuer.
+const ISSUER: u8 = 0x6A;
+const ACCOUNT: u8 = 0x6B;
 
 impl State {
     /// Loads the state from the store.
@@ -70,7 +74,28 @@ impl State {
         if let Some(bytes) = overlay.get(Family::State, &[DEFINITIONS])? {
             state.definitions = codec::decode_digests(&bytes).map_err(|cause| unreadable(&[DEFINITIONS], &cause))?;
         }
+        state.load_issuers(&overlay)?;
         Ok(state)
+    }
+
+    fn load_issuers(&mut self, overlay: &Overlay<'_>) -> Result<(), StoreError> {
+        for (rest, value) in all(overlay, ISSUER)? {
+            self.has_had_issuer = true;
+            if !rest.is_empty() {
+                let name = std::str::from_utf8(&rest).map_err(|cause| unreadable(&rest, &cause))?;
+                let issuer = codec::decode_issuer(&value).map_err(|cause| unreadable(&rest, &cause))?;
+                self.issuers.insert(name.to_owned(), issuer);
+            }
+        }
+        for (rest, value) in all(overlay, ACCOUNT)? {
+            let place = std::str::from_utf8(&rest).ok().and_then(|text| text.split_once('\0'));
+            let place = place.and_then(|(name, subject)| Some((self.issuers.get_mut(name)?, subject)));
+            let (issuer, subject) = place.ok_or_else(|| unreadable(&rest, &"the account has no issuer"))?;
+            let account = codec::decode_account(&value).map_err(|cause| unreadable(&rest, &cause))?;
+            issuer.accounts.insert(subject.to_owned(), account);
+        }
+        self.index_automatic_users();
+        Ok(())
     }
 
     fn empty() -> State {
@@ -84,6 +109,9 @@ impl State {
             certificates: BTreeMap::new(),
             lines: BTreeMap::new(),
             coordinators: BTreeMap::new(),
+            issuers: BTreeMap::new(),
+            has_had_issuer: false,
+            automatic: BTreeMap::new(),
             definitions: Vec::new(),
             revision: Aside::default(),
         }
@@ -148,6 +176,42 @@ impl State {
         }
     }
 
+    /// Changes the settings or the mappings of an issuer, which is created if necessary.
+    pub(super) fn edit_issuer(&mut self, overlay: &mut Overlay<'_>, name: &str, edit: impl FnOnce(&mut Issuer)) {
+        let issuer = self.issuers.entry(name.to_owned()).or_default();
+        edit(issuer);
+        overlay.put(Family::State, key(ISSUER, name.as_bytes()), codec::encode_issuer(issuer));
+        overlay.put(Family::State, vec![ISSUER], Bytes::new());
+        self.has_had_issuer = true;
+    }
+
+    pub(super) fn remove_issuer(&mut self, overlay: &mut Overlay<'_>, name: &str) {
+        overlay.delete(Family::State, key(ISSUER, name.as_bytes()));
+        for subject in self.issuers.remove(name).unwrap_or_default().accounts.keys() {
+            overlay.delete(Family::State, account_key(name, subject));
+        }
+    }
+
+    pub(super) fn set_account(
+        &mut self,
+        overlay: &mut Overlay<'_>,
+        issuer: &str,
+        subject: String,
+        account: Option<Account>,
+    ) {
+        let accounts = &mut self.issuers.get_mut(issuer).expect("the caller has found the issuer").accounts;
+        match account {
+            Some(account) => {
+                overlay.put(Family::State, account_key(issuer, &subject), codec::encode_account(&account));
+                accounts.insert(subject, account);
+            }
+            None => {
+                overlay.delete(Family::State, account_key(issuer, &subject));
+                accounts.remove(&subject);
+            }
+        }
+    }
+
     pub(super) fn note_definitions(&mut self, overlay: &mut Overlay<'_>, digest: [u8; 32]) {
         self.definitions.push(digest);
         self.definitions.drain(..self.definitions.len().saturating_sub(DEFINITIONS_MAX));
@@ -169,6 +233,10 @@ impl State {
 
 fn key(first: u8, rest: &[u8]) -> Bytes {
     std::iter::once(first).chain(rest.iter().copied()).collect()
+}
+
+fn account_key(issuer: &str, subject: &str) -> Bytes {
+    key(ACCOUNT, format!("{issuer}\0{subject}").as_bytes())
 }
 
 /// Returns all records with this prefix, with the prefix stripped from their keys.

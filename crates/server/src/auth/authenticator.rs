@@ -14,8 +14,11 @@ use tokio::sync::watch;
 use tonic::Status;
 
 use super::console_sessions::ConsoleSessions;
+use super::oidc::{Providers, TokenCredential, TokenError};
+use crate::net::log_throttle::LogThrottle;
 use crate::net::unauthenticated::UnauthenticatedConnection;
 use crate::rpc::session::Peer;
+use crate::runtime::core_thread::Core;
 use crate::runtime::wall_clock::CheckedClock;
 
 /// The kind of listener that accepted a connection. It determines whether credentials are required.
@@ -89,6 +92,22 @@ impl Principal {
     pub fn is_own(&self) -> bool {
         self.credential == Credential::Own
     }
+
+    pub(super) fn with_token(user: UserId, connection: &ConnectionInfo, token: TokenCredential) -> Principal {
+        let (origin, credential) = (connection.origin.clone(), Credential::Token(Arc::new(token)));
+        Principal { user, peer: connection.peer, address: connection.from, origin, credential }
+    }
+
+    pub(crate) fn token(&self) -> Option<&TokenCredential> {
+        if let Credential::Token(token) = &self.credential { Some(token) } else { None }
+    }
+
+    /// Returns a principal that outlasts its token, and that a revocation still ends.
+    #[must_use]
+    pub fn without_token_expiry(&self) -> Principal {
+        let lasting = self.token().map(|token| Credential::Token(Arc::new(token.without_expiry())));
+        Principal { credential: lasting.unwrap_or_else(|| self.credential.clone()), ..self.clone() }
+    }
 }
 
 /// How a principal authenticated.
@@ -99,6 +118,8 @@ enum Credential {
     Open,
     Key(KeyHash),
     Certificate(Arc<ClientCertificate>),
+    /// An access token, or a login at an identity provider.
+    Token(Arc<TokenCredential>),
     /// A cross-origin web form for a queue that accepts forms.
     Form(UserId),
 }
@@ -127,6 +148,8 @@ pub enum AuthError {
         name.replace('\'', "\\27")
     )]
     WrongCertificate { name: Arc<str> },
+    #[error("authentication failed: {0}")]
+    Token(#[from] TokenError),
 }
 
 /// Authenticates requests against the copy of the access state that the core thread publishes. This avoids a round trip
@@ -138,11 +161,28 @@ pub struct Authenticator {
     expects_users: bool,
     /// The login sessions of the web console.
     pub console_sessions: Arc<ConsoleSessions>,
+    pub providers: Arc<Providers>,
+    refusals: Arc<LogThrottle>,
 }
 
 impl Authenticator {
     pub fn new(users: watch::Receiver<Arc<State>>, clock: CheckedClock) -> Authenticator {
-        Authenticator { users, clock, expects_users: false, console_sessions: Arc::default() }
+        Authenticator {
+            users,
+            clock,
+            expects_users: false,
+            console_sessions: Arc::default(),
+            providers: Arc::default(),
+            refusals: Arc::default(),
+        }
+    }
+
+    pub(super) fn state(&self) -> Arc<State> {
+        Arc::clone(&self.users.borrow())
+    }
+
+    pub(super) fn now(&self) -> Timestamp {
+        self.clock.now()
     }
 
     /// A server whose definitions declare users is never open, also while that file is pending or refused (S3).
@@ -161,21 +201,26 @@ impl Authenticator {
         self.users.borrow().keys().filter_map(|(_, key)| key.ends).min()
     }
 
+    /// Returns each issuer whose provider this member cannot use, with the reason.
+    pub fn issuer_problems(&self) -> Vec<(String, String)> {
+        let users = self.state();
+        let issuers = users.issuers();
+        issuers.filter_map(|(name, it)| Some((name.to_owned(), self.providers.status(&it.settings).problem?))).collect()
+    }
+
     pub fn name_of(&self, user: UserId) -> UserName {
         self.users.borrow().name_of(user)
     }
 
     /// Authenticates a request to the console, which accepts a session cookie in place of a key.
-    pub fn authenticate_console(
+    pub async fn authenticate_console(
         &self,
+        core: &Core,
         connection_info: &ConnectionInfo,
         headers: &HeaderMap,
     ) -> Result<Principal, AuthError> {
-        let signed_in = self.console_sessions.user_of(headers).filter(|principal| {
-            // The credential used for the login may have been revoked or have expired since (S6).
-            let held = holds(&self.users.borrow(), &principal.credential, self.clock.now());
-            held.is_some_and(|(user, _)| user == principal.user)
-        });
+        // The credential used for the login may have been revoked or have expired since (S6).
+        let signed_in = self.console_sessions.user_of(headers).filter(|principal| self.is_valid(principal));
         match signed_in {
             Some(principal) => Ok(Principal {
                 peer: connection_info.peer,
@@ -183,11 +228,64 @@ impl Authenticator {
                 origin: connection_info.origin.clone(),
                 ..principal
             }),
-            None => self.admit(connection_info, headers),
+            None => self.authenticate(core, connection_info, headers).await,
         }
     }
 
-    pub fn admit(&self, connection_info: &ConnectionInfo, headers: &HeaderMap) -> Result<Principal, AuthError> {
+    /// Whether the principal's credential is neither revoked nor expired.
+    pub fn is_valid(&self, principal: &Principal) -> bool {
+        let held = holds(&self.users.borrow(), &principal.credential, self.clock.now());
+        held.is_some_and(|(user, _)| user == principal.user)
+    }
+
+    /// Authenticates a request by any credential. Only a token can make it wait.
+    pub async fn authenticate(
+        &self,
+        core: &Core,
+        connection_info: &ConnectionInfo,
+        headers: &HeaderMap,
+    ) -> Result<Principal, AuthError> {
+        let Some(shown) = shown_token(headers).filter(|_| self.has_users()) else {
+            return self.admit(connection_info, headers);
+        };
+        let admitted = Box::pin(self.admit_token(core, connection_info, shown)).await;
+        Ok(admitted.inspect_err(|error| self.log_refusal(&connection_info.origin, error))?)
+    }
+
+    /// Whether a request that a follower relays has a genuine credential. The leader decides whom it admits.
+    pub async fn recognizes(&self, connection_info: &ConnectionInfo, headers: &HeaderMap) -> bool {
+        match shown_token(headers) {
+            Some(shown) => self
+                .verify_access(&shown.key)
+                .await
+                .is_ok_and(|(token, identity)| token.user(&self.state()).is_some() || !identity.values.is_empty()),
+            None => self.admit(connection_info, headers).is_ok(),
+        }
+    }
+
+    async fn admit_token(
+        &self,
+        core: &Core,
+        connection_info: &ConnectionInfo,
+        shown: ShownKey,
+    ) -> Result<Principal, TokenError> {
+        let (token, identity) = self.verify_access(&shown.key).await?;
+        let user = self.user_of(core, connection_info.from, &token, identity).await?;
+        if shown.name.is_some_and(|name| self.name_of(user).as_str() != name) {
+            return Err(TokenError::OtherAccount);
+        }
+        Ok(Principal::with_token(user, connection_info, token))
+    }
+
+    /// Logs why a token or a login was refused, unless the log has that cause already.
+    pub fn log_refusal(&self, origin: &Origin, cause: &dyn std::fmt::Display) {
+        if let Some(suppressed) = self.refusals.pass(&cause.to_string()) {
+            tracing::warn!(client = %origin.address, suppressed, "OpenID Connect authentication failed: {cause}");
+        }
+    }
+
+    /// Authenticates a request without a token.
+    fn admit(&self, connection_info: &ConnectionInfo, headers: &HeaderMap) -> Result<Principal, AuthError> {
         let (users, now) = (Arc::clone(&self.users.borrow()), self.clock.now());
         let credential = match connection_info.listener_kind {
             // A local client that presents a key acts as that key's user.
@@ -263,6 +361,13 @@ fn shown(
     }
 }
 
+/// Returns the request's only credential if it is meant as a token. No key has a dot.
+fn shown_token(headers: &HeaderMap) -> Option<ShownKey> {
+    let mut proofs = headers.get_all(header::AUTHORIZATION).iter();
+    let only = proofs.next().filter(|_| proofs.next().is_none())?;
+    ShownKey::read(only.as_bytes()).filter(|shown| shown.key.contains('.'))
+}
+
 /// Validates the key in an `Authorization` header. If the header also names a user, that must be the key's user.
 fn key(users: &State, header: &HeaderValue, now: Timestamp) -> Option<Credential> {
     let shown = ShownKey::read(header.as_bytes())?;
@@ -278,6 +383,10 @@ fn holds(users: &State, credential: &Credential, now: Timestamp) -> Option<(User
         Credential::Own => Some((UserId::ADMINISTRATOR, None)),
         Credential::Open => (!users.has_users()).then_some((UserId::ADMINISTRATOR, None)),
         Credential::Form(user) => users.knows(*user).then_some((*user, None)),
+        Credential::Token(token) => {
+            let ends = token.ends();
+            token.user(users).filter(|_| ends.is_none_or(|ends| now < ends)).map(|user| (user, ends))
+        }
         Credential::Key(hash) => users.key(hash, now).map(|key| (key.user, key.ends)),
         Credential::Certificate(shown) => {
             let user = users.user_of_certificate(&shown.name).filter(|_| now < shown.ends);
@@ -289,7 +398,9 @@ fn holds(users: &State, credential: &Credential, now: Timestamp) -> Option<(User
 fn wrong(credential: &Credential) -> AuthError {
     match credential {
         Credential::Certificate(shown) => AuthError::WrongCertificate { name: Arc::clone(&shown.name) },
-        Credential::Own | Credential::Open | Credential::Key(_) | Credential::Form(_) => AuthError::WrongKey,
+        Credential::Own | Credential::Open | Credential::Key(_) | Credential::Token(_) | Credential::Form(_) => {
+            AuthError::WrongKey
+        }
     }
 }
 

@@ -26,7 +26,7 @@ const TOKENS_MAX: usize = 10_000;
 
 /// The prefix of cookie names. The suffix is unique per session, because a browser sends the cookies of all servers on
 /// one host to each of them.
-const COOKIE: &str = "handfast-";
+pub const COOKIE: &str = "handfast-";
 
 #[derive(Debug, Default)]
 pub struct ConsoleSessions(Mutex<Tables>);
@@ -115,7 +115,7 @@ fn cookie_name(secret: &str) -> String {
 
 /// Returns the values of Handfast's cookies. Cookies of other applications on the same host may contain arbitrary
 /// bytes.
-fn secrets(headers: &HeaderMap) -> impl Iterator<Item = &str> {
+pub fn secrets(headers: &HeaderMap) -> impl Iterator<Item = &str> {
     let cookies =
         headers.get_all(header::COOKIE).iter().flat_map(|header| header.as_bytes().split(|byte| *byte == b';'));
     let pairs = cookies.filter_map(|cookie| std::str::from_utf8(cookie).ok()?.trim().split_once('='));

@@ -168,6 +168,9 @@ fn write_server(page: &mut Page, stats: &ServerStats) {
             page.line(name, &[], time);
         }
     }
+    let issuers = "OpenID Connect issuers whose signing keys this server could not fetch at its last attempt";
+    let failing = stats.authenticator.issuer_problems().len() as u64;
+    page.single(MetricKind::Gauge, "handfast_issuers_failing", issuers, failing);
     let commits = "Commit latency, from request to response";
     page.histogram("handfast_commit_seconds", commits, &stats.times.commits);
     let forced = "Latency of an fsync of the log";

@@ -8,7 +8,7 @@ pub mod handshakes;
 pub mod host_names;
 pub mod joining;
 mod local_listener;
-mod log_throttle;
+pub(crate) mod log_throttle;
 pub(crate) mod peer_tls;
 mod pem_files;
 pub mod refusals;

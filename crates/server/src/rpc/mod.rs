@@ -8,6 +8,7 @@ mod clock;
 mod connections;
 pub(crate) mod convert;
 pub mod grpc_tools;
+mod issuers;
 pub mod registry;
 pub mod remote_address;
 mod replay;

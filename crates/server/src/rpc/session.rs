@@ -3,7 +3,7 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
 use handfast_client::{InProcess, ServerFrames};
@@ -17,12 +17,13 @@ use tokio_stream::{Stream, StreamExt};
 use tonic::Status;
 
 use super::backups::SessionArchive;
-use super::convert::{self, ConnectionRequest, Decoded, OLDEST};
+use super::convert::{self, ConnectionRequest, Decoded, OLDEST, OidcRequest};
 use super::registry::{Registration, SessionId, SessionInfo, Transport};
 use super::responses::{Negotiated, ResponseBody, ResponseStream, SessionResponse};
 use super::unary::AdminService;
 use super::upgrade::cluster_heartbeat;
 use crate::auth::authenticator::Principal;
+use crate::auth::oidc::EXPIRED_SESSION_GRACE;
 use crate::auth::signatures::{has_signatures, verify_signatures};
 use crate::cluster::relay::Relayed;
 use crate::limits::{
@@ -97,6 +98,7 @@ impl Sessions {
             connection,
             kind,
             principal,
+            token_has_ended: AtomicBool::new(false),
             responses: replies,
             window: Arc::clone(&window),
             negotiated: Arc::clone(&negotiated),
@@ -144,6 +146,8 @@ struct Reader {
     connection: ConnectionId,
     kind: SessionKind,
     principal: Principal,
+    /// A timer sets this, so that requests need not check the token.
+    token_has_ended: AtomicBool,
     responses: mpsc::Sender<SessionResponse>,
     window: Arc<Semaphore>,
     negotiated: Arc<Negotiated>,
@@ -154,7 +158,7 @@ impl Reader {
     /// Reads requests until the client disconnects or violates the protocol, the epoch ends, or the credential becomes
     /// invalid (S6). Then reports the disconnect to the core thread.
     async fn run(&self, mut frames: impl ClientFrames, mut epochs: watch::Receiver<Option<u64>>) {
-        let revoked = self.resources.stats.authenticator.clone().revoked(self.principal.clone());
+        let revoked = self.revoked();
         tokio::pin!(revoked);
         loop {
             let message = tokio::select! {
@@ -173,10 +177,38 @@ impl Reader {
         self.lost().await;
     }
 
+    /// Waits until the credential ends the session. After its token has expired, a session has a moment in which to end
+    /// its transactions, or to renew the token after all (S36).
+    async fn revoked(&self) {
+        let (authenticator, principal) = (&self.resources.stats.authenticator, &self.principal);
+        loop {
+            authenticator.clone().revoked(principal.clone()).await;
+            if principal.token().is_none() {
+                return;
+            }
+            self.token_has_ended.store(true, Ordering::Relaxed);
+            let removed = authenticator.clone().revoked(principal.without_token_expiry());
+            if tokio::time::timeout(EXPIRED_SESSION_GRACE, removed).await.is_ok() {
+                return;
+            }
+            if !authenticator.is_valid(principal) {
+                let user = authenticator.name_of(principal.user);
+                let cause = format!("a session of {user} was closed, because its token has expired");
+                return authenticator.log_refusal(&principal.origin, &cause);
+            }
+            self.token_has_ended.store(false, Ordering::Relaxed);
+        }
+    }
+
+    fn lacks_token(&self) -> bool {
+        self.token_has_ended.load(Ordering::Relaxed) && !self.resources.stats.authenticator.is_valid(&self.principal)
+    }
+
     async fn lost(&self) {
         let connection = self.connection;
         let event = match &self.kind {
             SessionKind::Relayed(Relayed(relay)) if relay.has_failed() => Event::Interrupted { connection },
+            _ if self.lacks_token() => Event::Interrupted { connection },
             _ => Event::Disconnected { connection },
         };
         // If the core thread has ended, there is nothing to clean up.
@@ -193,6 +225,11 @@ impl Reader {
                 true
             }
             Ok(Decoded::KeepAlive) => self.core.event(Event::KeepAlive { connection: self.connection }).await.is_ok(),
+            Ok(Decoded::StateMachine(ref req)) if self.lacks_token() && policy::begins_transaction(req) => {
+                let text = "the session's token has expired; put a new one into the file of HANDFAST_KEY_FILE";
+                self.reply(id, convert::refused(v1::refusal::Code::Stopping, text)).await;
+                true
+            }
             Ok(Decoded::StateMachine(mut req)) => {
                 // Waiting batches must not fill the window, or the commits behind them would not be read.
                 if self.window.available_permits() < SESSION_UNITS_MAX / 2 {
@@ -255,6 +292,14 @@ impl Reader {
                 let user = self.resources.stats.authenticator.name_of(self.principal.user).to_string();
                 self.reply(id, self.resources.identity.server(self.principal.peer, user)).await;
             }
+            Decoded::Oidc(request @ OidcRequest::Renew(_)) if id == 0 => {
+                let Ok(permit) = Arc::clone(&self.window).acquire_owned().await else { return };
+                let (resources, principal) = (Arc::clone(&self.resources), self.principal.clone());
+                tokio::spawn(async move {
+                    resources.answer_oidc(request, &principal).await;
+                    drop(permit);
+                });
+            }
             mut asked => {
                 if let Decoded::Connections(ConnectionRequest::List(query)) = &mut asked {
                     query.current = Some(self.connection);
@@ -264,6 +309,7 @@ impl Reader {
                 let units = match &asked {
                     Decoded::Changes(request) => units(request),
                     Decoded::Archive(_) => units_of(ResponseSize::List),
+                    Decoded::Oidc(OidcRequest::List | OidcRequest::Set { .. }) => units_of(ResponseSize::List),
                     _ => 1,
                 };
                 let Ok(permit) = self.window.acquire_many(units).await else { return };

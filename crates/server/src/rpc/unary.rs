@@ -38,7 +38,7 @@ const LIST_MEMBERS: (Rights, &str) = (Rights::GET_PROPERTIES, "list the members"
 fn adds_user(request: &Request) -> bool {
     match request {
         Request::Configure { changes, dry_run, .. } => !dry_run && changes.iter().any(adds_user),
-        request => matches!(request, Request::Access(Access::Add { kind: Kind::User, .. })),
+        request => matches!(request, Request::Access(Access::Add { kind: Kind::User, .. } | Access::Issuer { .. })),
     }
 }
 
@@ -104,6 +104,7 @@ impl AdminService {
             | Decoded::OpenConsole
             | Decoded::Cluster(_)
             | Decoded::Connections(_)
+            | Decoded::Oidc(_)
             | Decoded::Changes(_)
             | Decoded::MakeKey(_) => Ok(asked),
         }
@@ -114,6 +115,7 @@ impl AdminService {
     pub async fn answer(&self, asked: Decoded, principal: &Principal) -> v1::Reply {
         let needed = match &asked {
             Decoded::Connections(request) => return self.answer_connections(request.clone(), principal).await,
+            Decoded::Oidc(request) => return Box::pin(self.answer_oidc(request.clone(), principal)).await,
             // Its SQL runs with the password of the server, and in the transactions of all applications.
             Decoded::AddResource { dialect: Some(_), .. } => (Rights::NONE, "give a dialect file"),
             Decoded::AddResource { .. } | Decoded::RepairResource { .. } | Decoded::TestResource { .. } => {
@@ -139,17 +141,7 @@ impl AdminService {
             }
             // The leader authorizes the resulting change.
             Decoded::MakeKey(wanted) => return self.make_key(wanted.clone(), principal).await,
-            Decoded::Changes(request)
-                if adds_user(request) && !principal.is_own() && !self.stats.authenticator.has_users() =>
-            {
-                let text = "the first user turns authentication on, and without a key this client would be locked out; \
-                            run: handfast user add NAME --administrator, and use that user's key";
-                return convert::refused(Code::Invalid, text);
-            }
-            Decoded::Changes(request) => {
-                let _turn = self.changing.lock().await;
-                return self.send_request(request.clone(), principal).await;
-            }
+            Decoded::Changes(request) => return self.change(request.clone(), principal).await,
             Decoded::StateMachine(_)
             | Decoded::Archive(_)
             | Decoded::Hello(_)
@@ -183,6 +175,17 @@ impl AdminService {
             Decoded::RepairClock => self.repair_clock(principal).await.unwrap_or_else(|why| convert::refusal(&why)),
             _ => self.status().await,
         }
+    }
+
+    /// Makes changes that may turn authentication on.
+    pub(super) async fn change(&self, request: Request, principal: &Principal) -> v1::Reply {
+        if adds_user(&request) && !principal.is_own() && !self.stats.authenticator.has_users() {
+            let text = "the first user or issuer turns authentication on, and without a key this client would be locked \
+                        out; run: handfast user add NAME --administrator, and use that user's key";
+            return convert::refused(Code::Invalid, text);
+        }
+        let _turn = self.changing.lock().await;
+        self.send_request(request, principal).await
     }
 
     pub(super) async fn authorize(

@@ -101,6 +101,7 @@ fn of_access(command: &access::Command) -> &'static str {
         Command::Grant { .. } | Command::GrantForeign { .. } => "grant",
         Command::SetOwner { .. } => "set-owner",
         Command::BindCoordinator { .. } => "bind-coordinator",
+        Command::Issuer { .. } => "change-issuer",
         Command::NoteDefinitions { .. } => "note-definitions",
     }
 }

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Display;
 
-use handfast_access::{self as access, Kind, NewKey, On};
+use handfast_access::{self as access, IssuerChange, IssuerSettings, Kind, NewKey, On};
 use handfast_coordinator::{self as coordinator, Resource};
 use handfast_protocol::{AuditAction, MessageId, Outcome, QueueName, Rights, RightsOn, Settings, UserId, UserName};
 use handfast_queue::leader::{self, SubscriptionChange, SubscriptionFilters, SubscriptionRequest};
@@ -296,6 +296,7 @@ fn of_access(context: StepContext<'_>, request: &access::Request) -> Option<Chan
             let before = listed(users.user_of_certificate(name).map(|user| users.name_of(user)));
             Change::new(AuditAction::UserCertificate, name, changed("user", &before, &listed(user)))
         }
+        Request::Issuer { name, change } => of_issuer(users, name, change),
         Request::Grant { on, to, give, take } => return of_grant(context, on.as_ref(), to, *give, *take),
         Request::SetOwner { queue, owner, withheld } => {
             let before = context.state.queue.queue_named(queue).and_then(|record| users.owner(On(record.id.0)));
@@ -314,6 +315,40 @@ fn of_access(context: StepContext<'_>, request: &access::Request) -> Option<Chan
             return None;
         }
     })
+}
+
+fn of_issuer(users: &access::State, name: &str, change: &IssuerChange) -> Change {
+    let edited = |what: &str, text: &str, remove: bool| {
+        format!("issuer: {name}; {}", if remove { changed(what, text, "") } else { changed(what, "", text) })
+    };
+    match change {
+        IssuerChange::Set(IssuerSettings { url, audience, console_client, groups_claim, ca }) => {
+            let detail = joined([
+                part("url", Some(url)),
+                part("audience", Some(audience)),
+                part("console-client", console_client.as_ref()),
+                part("groups-claim", groups_claim.as_ref()),
+                part("ca", ca.as_ref().map(|_| "private")),
+            ]);
+            Change::new(AuditAction::IssuerAdd, &name, detail)
+        }
+        IssuerChange::Remove => Change::new(AuditAction::IssuerRemove, &name, ""),
+        IssuerChange::Bind { subject, user, remove } => {
+            Change::new(AuditAction::UserOidc, user, edited("subject", subject, *remove))
+        }
+        IssuerChange::Map { value, group, remove } => {
+            Change::new(AuditAction::UserOidcGroup, group, edited("value", value, *remove))
+        }
+        IssuerChange::LogIn(identity) => {
+            let before = match users.issuer(name).and_then(|issuer| issuer.accounts.get(&identity.subject)) {
+                Some(access::Account::Automatic { values, .. }) => listed(values),
+                Some(access::Account::Bound(_)) | None => String::new(),
+            };
+            let values = changed("values", &before, &listed(&identity.values));
+            let detail = format!("issuer: {name}; subject: {}; {values}", identity.subject);
+            Change::new(AuditAction::UserOidcLogin, &users.name_for(name, identity), detail)
+        }
+    }
 }
 
 fn of_grant(

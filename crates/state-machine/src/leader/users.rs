@@ -15,7 +15,7 @@ use super::authorization::rights_on_part;
 use super::continuation::Continuation;
 use crate::command::Command;
 use crate::event::Action;
-use crate::limits::{DEFINITIONS_LEVEL, RESTRICTED_OWNER_LEVEL};
+use crate::limits::{DEFINITIONS_LEVEL, ISSUERS_LEVEL, RESTRICTED_OWNER_LEVEL};
 use crate::request::{Denied, Refusal, Response};
 use crate::step_context::StepContext;
 
@@ -169,6 +169,10 @@ pub(super) fn resolve_names(
             return Err(RequestRefused::NeedsLevel { level: DEFINITIONS_LEVEL }.into());
         }
         Request::NoteDefinitions { digest } => Command::NoteDefinitions { digest },
+        Request::Issuer { .. } if context.state.level() < ISSUERS_LEVEL => {
+            return Err(RequestRefused::NeedsLevel { level: ISSUERS_LEVEL }.into());
+        }
+        Request::Issuer { name, change } => Command::Issuer { name, change },
         Request::ListSigningKeys { id } => return Ok(ResolvedRequest::Known(signing_keys(context, id))),
         Request::BindCertificate { name, user } => {
             // The certificate may currently be bound to an administrator.

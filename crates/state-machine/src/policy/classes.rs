@@ -87,6 +87,11 @@ pub fn is_commit(request: &Request) -> bool {
     matches!(row(request), (Commit, ..)) && !matches!(request, Request::Participant(_))
 }
 
+/// Whether the request begins a transaction or a branch, which its session then holds.
+pub fn begins_transaction(request: &Request) -> bool {
+    matches!(row(request), (InTransaction, Holds, _, _, Session, _))
+}
+
 pub(crate) fn holds_memory(request: &Request) -> bool {
     matches!(row(request), (_, Holds, ..))
 }
@@ -284,6 +289,7 @@ fn access_row(request: &access::Request) -> Row {
         Request::SetOwner { .. } => (Durable, Free, Small, NoBodies, AnyCall, AnyRole),
         Request::ListMembers => (Effect::None, Free, List, NoBodies, AnyCall, AnyRole),
         Request::ShowRights { .. } => (Effect::None, Free, List, NoBodies, AnyCall, AnyRole),
+        Request::Issuer { .. } => (Durable, Free, Small, NoBodies, AnyCall, AnyRole),
         Request::NoteDefinitions { .. } => (Durable, Free, Small, NoBodies, AnyCall, AnyRole),
         Request::May { .. } => (Effect::None, Free, Small, NoBodies, AnyCall, AnyRole),
     }

@@ -394,6 +394,7 @@ fn access_permissions(request: &access::Request) -> Requirements<'_> {
         }
         Request::ShowRights { on: Some(name) } => queue(name, Rights::GET_QUEUE_PERMISSIONS, "see the rights on"),
         Request::ShowRights { on: None } => on_manager(Rights::GET_PERMISSIONS, "see rights on the queue manager"),
+        Request::Issuer { .. } => administrators("change issuers"),
         Request::NoteDefinitions { .. } => administrators("record applied definitions"),
         Request::May { rights: Rights::NONE, verb } => administrators(verb),
         Request::May { rights, verb } => on_manager(*rights, verb),

@@ -386,6 +386,9 @@ fn of_access() -> Vec<Row> {
     let grant = |on| A::Grant { on, to: name("eve"), give: Rights::WRITE_MESSAGE, take: Rights::NONE };
     let add = A::Add { name: name("new"), kind: Kind::User, groups: Vec::new(), key: None };
     let key = handfast_protocol::EncodedKey::from_point(&[4; 65]).unwrap();
+    let settings =
+        handfast_access::IssuerSettings { url: "https://id".into(), audience: "queues".into(), ..Default::default() };
+    let issuer = A::Issuer { name: "staff".into(), change: Box::new(handfast_access::IssuerChange::Set(settings)) };
     let all = [
         ("add-user", users, add, GIVEN),
         ("remove-user", Given::Manager(Rights::SET_PERMISSIONS), A::Remove { name: name("eve"), heir: None }, GIVEN),
@@ -399,6 +402,7 @@ fn of_access() -> Vec<Row> {
         ),
         ("signing-key", Given::Manager(Rights::SET_PERMISSIONS), A::AddSigningKey { user: name("eve"), key }, GIVEN),
         ("signing-keys", Given::Manager(Rights::GET_PERMISSIONS), A::ListSigningKeys { id: None }, GIVEN),
+        ("add-issuer", Given::Manager(Rights::SET_PERMISSIONS), issuer, ADMINISTRATORS),
         ("list-users", Given::Manager(Rights::GET_PERMISSIONS), A::ListMembers, GIVEN),
         ("show-rights", Given::Queue(Rights::GET_QUEUE_PERMISSIONS), A::ShowRights { on: orders() }, Q_ONLY),
         (

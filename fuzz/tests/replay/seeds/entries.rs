@@ -167,6 +167,7 @@ fn access_commands() -> Vec<access::Command> {
         Command::Add { name, kind: Kind::User, groups: vec![UserId::ADMINISTRATORS], key: Some(key) },
         Command::Remove { member: ann, heir: Some(UserId(17)) },
         Command::Grant { on: On(1), to: ann, give: Rights::WRITE_MESSAGE, take: Rights::NONE },
+        Command::Issuer { name: "staff".to_owned(), change: Box::new(access::IssuerChange::Set(Default::default())) },
         Command::BindCertificate { name: "CN=ann".to_owned(), user: Some(ann) },
     ]
 }

@@ -359,6 +359,14 @@ fn asks_about_users() -> Vec<(&'static str, Ask)> {
     let change = |change| Ask::ChangeAccess(v1::ChangeAccess { change: Some(change) });
     let entry = Some(v1::NewKey { label: "till 4".to_owned(), lives_ms: Some(60_000) });
     vec![
+        ("renew_token", Ask::RenewToken(v1::RenewToken { token: "e30.e30.AAAA".to_owned() })),
+        (
+            "set_issuer",
+            change(v1::change_access::Change::SetIssuer(v1::Issuer {
+                url: "https://id".to_owned(),
+                ..Default::default()
+            })),
+        ),
         (
             "user",
             change(Change::AddUser(v1::AddUser {

@@ -12,6 +12,13 @@ pub fn seeds() -> Vec<Seed> {
     let xid = local_branch(id());
     let (key, nonce) = ("0a".repeat(8), "7f".repeat(16));
     vec![
+        seed("oidc", "access", r#"{"sub":"7","aud":["queues"],"exp":2e3,"nbf":9.5,"a.b":{"roles":["clerk","x"]}}"#),
+        seed("oidc", "id", r#"{"sub":"7","aud":"console","azp":"console","exp":2000,"iat":9,"nonce":"n"}"#),
+        seed("oidc", "rsa", r#"{"alg":"RS256","kid":"1","keys":[{"kid":"1","kty":"RSA","n":"AP__","e":"AQAB"}]}"#),
+        seed("oidc", "curve", r#"{"alg":"ES256","keys":[{"kty":"EC","use":"sig","crv":"P-256","x":"AQ","y":"Ag"}]}"#),
+        seed("oidc", "discovery", r#"{"issuer": "https://id", "jwks_uri": "https://id/keys"}"#),
+        seed("oidc", "token", "eyJhbGciOiJFUzI1NiJ9.e30.AAAA"),
+        seed("definitions", "issuer", "[issuers.staff]\nurl = 'https://id'\naudience = 'a'\nusers.ann = ['7']\n"),
         seed("trace_context", "sampled", "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01\nshop=1,a@b=c"),
         seed("trace_context", "later", "fe-00000000000000000000000000000001-0000000000000001-00-more"),
         seed("odbc", "address", "odbc://shop%5Capp@Main shop?dialect=oracle&commits-are-durable"),

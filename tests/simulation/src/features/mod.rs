@@ -4,6 +4,7 @@
 //! This module takes the steps and injects the faults. [`world`] has the server and the clock, [`sends`] makes and
 //! records the messages, and [`observer`] records what becomes of them.
 
+mod accounts;
 mod express;
 mod observer;
 mod parties;
@@ -19,6 +20,7 @@ use std::time::Duration;
 use handfast_checker::check_history;
 
 use crate::delivery::Violation;
+pub use accounts::play_accounts;
 pub(crate) use sends::message;
 pub use topics::{configures_all_or_nothing, largest_entry, reroutes_exactly_once};
 use world::World;

@@ -6,7 +6,8 @@ use std::panic::catch_unwind;
 
 use handfast_simulation::features::{EXPRESS, Features, PARTIES, REPLIES, SIGNATURES, TIMES, TOPICS};
 use handfast_simulation::features::{
-    Reached, configures_all_or_nothing, features_of, is_cluster, largest_entry, play, reroutes_exactly_once,
+    Reached, configures_all_or_nothing, features_of, is_cluster, largest_entry, play, play_accounts,
+    reroutes_exactly_once,
 };
 
 const VARIABLE: &str = "HANDFAST_FEATURES_SEEDS";
@@ -100,6 +101,24 @@ fn changes_in_one_step_leave_no_message_without_a_route() {
 #[test]
 fn a_filter_moves_to_another_subscriber_without_a_gap() {
     (0..10).for_each(|seed| assert!(reroutes_exactly_once(seed), "seed {seed}"));
+}
+
+#[test]
+fn accounts_have_their_own_users_and_the_groups_of_their_tokens() {
+    (0..20).for_each(|seed| assert_eq!(play_accounts(seed), Ok(()), "seed {seed}"));
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn each_mutant_is_detected_among_accounts() {
+    use handfast_mutants::Mutant::{AdmitsWithoutGroup, BelievesOlderTokens, GivesKeysToAccounts, IdentifiesByName};
+
+    for mutant in [IdentifiesByName, AdmitsWithoutGroup, BelievesOlderTokens, GivesKeysToAccounts] {
+        handfast_mutants::choose(Some(mutant));
+        let violation = (0..20).find_map(|seed| play_accounts(seed).err());
+        handfast_mutants::choose(None);
+        assert_eq!(violation.map(|violation| violation.property), Some("A62"), "{mutant:?}");
+    }
 }
 
 #[test]

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use handfast_access::{KeyView, Kind, MemberView, Refused, Request, Response, RightsView, SigningKeyView};
+use handfast_access::{
+    IssuerChange, KeyView, Kind, MemberView, Refused, Request, Response, RightsView, SigningKeyView,
+};
 use handfast_crypto::PublicKey;
 use handfast_protocol::{QueueName, Rights, UserName};
 use handfast_state_machine::Request as StateMachine;
@@ -42,6 +44,16 @@ pub fn change(wire: v1::ChangeAccess) -> Result<Decoded, Malformed> {
         Change::DropSigningKey(drop) => Request::DropSigningKey { user: user(&drop.user)?, id: drop.id.parse()? },
         Change::BindCertificate(bind) => {
             Request::BindCertificate { name: bind.name, user: bind.user.as_deref().map(user).transpose()? }
+        }
+        Change::SetIssuer(issuer) => return super::issuers::set(issuer),
+        Change::RemoveIssuer(remove) => Request::Issuer { name: remove.name, change: Box::new(IssuerChange::Remove) },
+        Change::BindSubject(bind) => {
+            let change = IssuerChange::Bind { subject: bind.subject, user: user(&bind.user)?, remove: bind.remove };
+            Request::Issuer { name: bind.issuer, change: Box::new(change) }
+        }
+        Change::MapGroup(map) => {
+            let change = IssuerChange::Map { value: map.value, group: user(&map.group)?, remove: map.remove };
+            Request::Issuer { name: map.issuer, change: Box::new(change) }
         }
         Change::Grant(grant) => Request::Grant {
             on: grant.queue.map(QueueName::new).transpose()?,
@@ -121,9 +133,12 @@ fn line(RightsView { name, rights, owns }: RightsView) -> v1::RightsLine {
 
 pub fn refusal_code(refused: &Refused) -> Code {
     match refused {
-        Refused::Unknown { .. } | Refused::Gone | Refused::UnknownKey | Refused::UnknownSigningKey { .. } => {
-            Code::NotFound
-        }
+        Refused::Unknown { .. }
+        | Refused::Gone
+        | Refused::UnknownKey
+        | Refused::UnknownSigningKey { .. }
+        | Refused::UnknownIssuer { .. }
+        | Refused::UnknownMapping { .. } => Code::NotFound,
         Refused::TooMany { .. } => Code::TooMuch,
         Refused::NameTaken { .. }
         | Refused::BuiltIn { .. }
@@ -132,6 +147,9 @@ pub fn refusal_code(refused: &Refused) -> Code {
         | Refused::OwnsQueues { .. }
         | Refused::LastAdministrator { .. }
         | Refused::KeyTaken
+        | Refused::InvalidIssuer { .. }
+        | Refused::AutomaticUser { .. }
+        | Refused::NothingNew
         | Refused::SigningKeyTaken { .. }
         | Refused::TextTooLong { .. } => Code::Invalid,
     }

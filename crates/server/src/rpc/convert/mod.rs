@@ -11,6 +11,7 @@ mod dead_letters;
 pub(crate) mod deliveries;
 mod directory;
 mod inspection;
+mod issuers;
 mod older;
 mod queues;
 mod receiving;
@@ -26,6 +27,8 @@ mod transactions;
 
 pub use inspection::{ConnectionQuery, ConnectionRequest};
 pub(super) use inspection::{encode_connection, encode_held};
+pub use issuers::OidcRequest;
+pub(super) use issuers::{encode_issuer, issuer_change};
 pub use older::{
     OLDEST, closes_guard_first, delivery_for_version, for_version, result_for_version, without_guard_test,
 };

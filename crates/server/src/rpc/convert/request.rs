@@ -10,6 +10,7 @@ use handfast_wire::v1::request::Ask;
 use handfast_wire::{Malformed, v1};
 
 use super::inspection::ConnectionRequest;
+use super::issuers::{self, OidcRequest};
 use super::{
     access, audit, branches, dead_letters, deliveries, directory, inspection, queues, receiving, remotes, resources,
     sending, stalls, topics, transactions,
@@ -73,6 +74,7 @@ pub enum Decoded {
     Cluster(ClusterRequest),
     Connections(ConnectionRequest),
     Membership(MembershipRequest),
+    Oidc(OidcRequest),
 }
 
 /// A step of a backup that the session reads as an archive.
@@ -89,6 +91,7 @@ impl Decoded {
             self,
             Decoded::Hello(_)
                 | Decoded::KeepAlive
+                | Decoded::Oidc(OidcRequest::Renew(_))
                 | Decoded::ShowServer
                 | Decoded::BackUp { .. }
                 | Decoded::Archive(_)
@@ -112,6 +115,10 @@ fn configure(v1::Configure { changes, dry_run, revision }: v1::Configure) -> Res
         Some(Ask::Configure(_)) | None => Err(Malformed::NoChange),
         _ => match request(change)? {
             Decoded::StateMachine(change) | Decoded::Changes(change) if change.is_combinable() => Ok(change),
+            // Without a discovery, because a server must be able to start while its provider is down.
+            Decoded::Oidc(OidcRequest::Set { name, settings }) => {
+                Ok(issuers::issuer_change(name, handfast_access::IssuerChange::Set(*settings)))
+            }
             _ => Err(Malformed::NoChange),
         },
     };
@@ -258,6 +265,8 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
         Ask::ListSigningKeys(wire) => access::list_signing_keys(&wire)?,
         Ask::ShowRights(wire) => access::show_rights(wire)?,
         Ask::ReadAudit(wire) => audit::read(wire)?,
+        Ask::RenewToken(wire) => return Ok(issuers::renew(wire)),
+        Ask::ListIssuers(_) => return Ok(Decoded::Oidc(OidcRequest::List)),
         Ask::OpenConsole(_) => return Ok(Decoded::OpenConsole),
     };
     Ok(Decoded::StateMachine(request))

@@ -1,0 +1,149 @@
+//! Administration of OpenID Connect issuers, and of the users and groups that their tokens stand for.
+
+use handfast_wire::v1::change_access::Change;
+use handfast_wire::{Malformed, v1};
+
+use crate::admin::is_unknown_request;
+use crate::error::{Refused, RequestError};
+use crate::handfast::Handfast;
+use crate::session::{Ask, expect_response};
+
+/// An identity provider whose access tokens the server accepts in place of keys.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub struct IssuerSettings {
+    /// The exact value of the claim `iss`.
+    pub url: String,
+    /// What the claim `aud` of an access token must include.
+    pub audience: String,
+    /// The id of the public client with which the console logs people in.
+    pub console_client: Option<String>,
+    /// The claim with an account's groups, such as `realm_access.roles`. The default is `groups`.
+    pub groups_claim: Option<String>,
+    /// The certificates of a private CA, in PEM.
+    pub ca: Option<String>,
+}
+
+impl IssuerSettings {
+    pub fn new(url: impl Into<String>, audience: impl Into<String>) -> IssuerSettings {
+        IssuerSettings { url: url.into(), audience: audience.into(), ..IssuerSettings::default() }
+    }
+
+    #[doc(hidden)]
+    pub fn into_change(self, name: &str) -> Change {
+        let IssuerSettings { url, audience, console_client, groups_claim, ca } = self;
+        Change::SetIssuer(v1::Issuer { name: name.to_owned(), url, audience, console_client, groups_claim, ca })
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct IssuerView {
+    pub name: String,
+    pub settings: IssuerSettings,
+    pub accounts: Vec<AccountView>,
+    pub groups: Vec<GroupMapping>,
+    /// The number of signing keys that the leader has.
+    pub keys: u32,
+    /// Why the leader's last attempt to fetch the keys has failed.
+    pub problem: Option<String>,
+}
+
+/// A subject of an issuer, and its user.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct AccountView {
+    pub subject: String,
+    pub user: String,
+    /// A mapped group has created the user.
+    pub is_automatic: bool,
+    /// The groups that an automatic user has from its newest token.
+    pub groups: Vec<String>,
+}
+
+/// A value of the groups claim, and the group that it stands for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct GroupMapping {
+    pub value: String,
+    pub group: String,
+}
+
+impl From<v1::IssuerStatus> for IssuerView {
+    fn from(v1::IssuerStatus { issuer, accounts, groups, keys, problem }: v1::IssuerStatus) -> IssuerView {
+        let v1::Issuer { name, url, audience, console_client, groups_claim, ca } = issuer.unwrap_or_default();
+        let account = |v1::IssuerAccount { subject, user, automatic, groups }| AccountView {
+            subject,
+            user,
+            is_automatic: automatic,
+            groups,
+        };
+        IssuerView {
+            name,
+            settings: IssuerSettings { url, audience, console_client, groups_claim, ca },
+            accounts: accounts.into_iter().map(account).collect(),
+            groups: groups.into_iter().map(|v1::IssuerGroup { value, group }| GroupMapping { value, group }).collect(),
+            keys,
+            problem,
+        }
+    }
+}
+
+impl Handfast {
+    /// Adds an issuer, or replaces its settings other than the URL. The server first fetches its signing keys. The
+    /// first issuer turns authentication on.
+    pub async fn add_issuer(&self, name: &str, settings: IssuerSettings) -> Result<(), RequestError> {
+        self.change_issuer(settings.into_change(name)).await
+    }
+
+    /// Removes an issuer with its subjects and mappings, and closes their sessions. Their users stay.
+    pub async fn remove_issuer(&self, name: &str) -> Result<(), RequestError> {
+        self.change_issuer(Change::RemoveIssuer(v1::RemoveIssuer { name: name.to_owned() })).await
+    }
+
+    /// Lists the issuers. A server that is too old for them has none.
+    pub async fn issuers(&self) -> Result<Vec<IssuerView>, RequestError> {
+        let answer = match self.session.send_request(Ask::ListIssuers(v1::ListIssuers {})).await {
+            Err(RequestError::Refused(refused)) if is_unknown_request(&refused) => return Ok(Vec::new()),
+            answer => answer?,
+        };
+        let found = expect_response!(self.session, answer, Issuers, "list issuers")?;
+        Ok(found.issuers.into_iter().map(IssuerView::from).collect())
+    }
+
+    /// Lets the tokens with this claim `sub` authenticate as `user`, who is created if necessary.
+    pub async fn bind_subject(&self, user: &str, issuer: &str, subject: &str) -> Result<(), RequestError> {
+        self.change_issuer(binding(user, issuer, subject, false)).await
+    }
+
+    pub async fn unbind_subject(&self, user: &str, issuer: &str, subject: &str) -> Result<(), RequestError> {
+        self.change_issuer(binding(user, issuer, subject, true)).await
+    }
+
+    /// Admits the accounts whose groups claim has `value`, as members of `group`, which is created if necessary.
+    pub async fn map_group(&self, group: &str, issuer: &str, value: &str) -> Result<(), RequestError> {
+        self.change_issuer(mapping(group, issuer, value, false)).await
+    }
+
+    pub async fn unmap_group(&self, group: &str, issuer: &str, value: &str) -> Result<(), RequestError> {
+        self.change_issuer(mapping(group, issuer, value, true)).await
+    }
+
+    async fn change_issuer(&self, change: Change) -> Result<(), RequestError> {
+        self.change_access(change).await.map_err(|error| match error {
+            RequestError::Refused(refused) if refused.text == Malformed::Missing("change").to_string() => {
+                let text = "this server is too old for OpenID Connect; upgrade the server".to_owned();
+                RequestError::Refused(Refused { text, ..refused })
+            }
+            error => error,
+        })
+    }
+}
+
+fn binding(user: &str, issuer: &str, subject: &str, remove: bool) -> Change {
+    Change::BindSubject(v1::BindSubject { issuer: issuer.into(), subject: subject.into(), user: user.into(), remove })
+}
+
+fn mapping(group: &str, issuer: &str, value: &str, remove: bool) -> Change {
+    Change::MapGroup(v1::MapGroup { issuer: issuer.into(), value: value.into(), group: group.into(), remove })
+}

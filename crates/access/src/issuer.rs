@@ -1,0 +1,79 @@
+//! OpenID Connect issuers, their accounts, and the changes to both. The server verifies tokens, and this crate decides
+//! which user a verified token stands for.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use handfast_protocol::{Timestamp, UserId, UserName};
+
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct IssuerSettings {
+    /// The exact value of the claim `iss`.
+    pub url: String,
+    pub audience: String,
+    pub console_client: Option<String>,
+    pub groups_claim: Option<String>,
+    /// Certificates in PEM, which replace the system's CAs.
+    pub ca: Option<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Issuer {
+    pub settings: IssuerSettings,
+    /// Pairs of a value of the groups claim and a group.
+    pub mappings: BTreeSet<(String, UserId)>,
+    /// The accounts by the claim `sub`.
+    pub accounts: BTreeMap<String, Account>,
+}
+
+impl Issuer {
+    /// Returns the groups to which a value of the groups claim is mapped.
+    pub fn groups_of(&self, value: &str) -> impl Iterator<Item = UserId> {
+        let all = (value.to_owned(), UserId(0))..=(value.to_owned(), UserId(u32::MAX));
+        self.mappings.range(all).map(|(_, group)| *group)
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Account {
+    /// An administrator has bound the subject to this user, and manages the user's groups.
+    Bound(UserId),
+    /// A mapped group has created the user, who has no other credential. `values` are from a token of the time `issued`.
+    Automatic { user: UserId, values: BTreeSet<String>, issued: Timestamp },
+}
+
+impl Account {
+    pub fn user(&self) -> UserId {
+        let (Account::Bound(user) | Account::Automatic { user, .. }) = self;
+        *user
+    }
+}
+
+/// What a verified token says about its account.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Identity {
+    pub subject: String,
+    /// A suggestion for a new user's name. The account's holder may have chosen it.
+    pub name: String,
+    /// The values of the groups claim that have a mapping.
+    pub values: BTreeSet<String>,
+    pub issued: Timestamp,
+}
+
+/// A change of one issuer. It names users also in the log, because it may create them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum IssuerChange {
+    Set(IssuerSettings),
+    Remove,
+    Bind {
+        subject: String,
+        user: UserName,
+        remove: bool,
+    },
+    Map {
+        value: String,
+        group: UserName,
+        remove: bool,
+    },
+    /// Creates an automatic user, or updates its groups. Only the server itself makes this request.
+    LogIn(Identity),
+}

@@ -1,0 +1,198 @@
+//! Parses and checks JSON Web Tokens (S34). Keys and URLs in a token's header are ignored.
+
+use std::fmt;
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use handfast_access::limits::TEXT_BYTES_MAX;
+use handfast_access::{Identity, Issuer, IssuerSettings};
+use handfast_protocol::Timestamp;
+use handfast_wire::TOKEN_BYTES_MAX;
+use serde_json::Value;
+
+use super::TokenError;
+use super::key_set::KeySet;
+use super::limits::LEEWAY;
+
+/// The end of the year 9999, in seconds.
+const TIME_MAX: f64 = 253_402_300_799.0;
+
+/// A token whose signature has not been verified.
+pub struct Token<'a> {
+    header: Value,
+    payload: Value,
+    signed: &'a str,
+    signature: Vec<u8>,
+}
+
+/// The claims of a token that is current. Its purpose has not been checked.
+#[derive(Debug)]
+pub struct Claims {
+    payload: Value,
+    /// The header's `typ`, in lower case and without `application/`.
+    media_type: String,
+    pub subject: String,
+    issued: Timestamp,
+    /// The expiry, including the leeway.
+    pub ends: Timestamp,
+}
+
+impl<'a> Token<'a> {
+    pub fn parse(text: &'a str) -> Result<Token<'a>, TokenError> {
+        if text.len() > TOKEN_BYTES_MAX {
+            return Err(TokenError::TooLarge);
+        }
+        let bytes = |part: &str| URL_SAFE_NO_PAD.decode(part).ok();
+        let object = |part: &str| serde_json::from_slice(&bytes(part)?).ok().filter(Value::is_object);
+        let token = text.rsplit_once('.').and_then(|(signed, signature)| {
+            let (header, payload) = signed.split_once('.')?;
+            Some(Token { header: object(header)?, payload: object(payload)?, signed, signature: bytes(signature)? })
+        });
+        let token = token.ok_or(TokenError::Malformed)?;
+        if !["RS256", "PS256", "ES256"].contains(&token.algorithm()) {
+            return Err(TokenError::Algorithm);
+        }
+        if token.header.get("crit").is_some() {
+            return Err(TokenError::Unsupported("the header crit"));
+        }
+        Ok(token)
+    }
+
+    fn algorithm(&self) -> &str {
+        self.header["alg"].as_str().unwrap_or_default()
+    }
+
+    /// Returns the URL of the issuer whose keys must verify the token.
+    pub fn issuer(&self) -> Result<&str, TokenError> {
+        text(&self.payload, "iss")
+    }
+
+    pub fn verify(&self, keys: &KeySet, now: Timestamp) -> Result<Claims, TokenError> {
+        keys.verify(self.header["kid"].as_str(), self.algorithm(), self.signed.as_bytes(), &self.signature)?;
+        Claims::read(self.header["typ"].as_str().unwrap_or("JWT"), self.payload.clone(), now)
+    }
+}
+
+impl fmt::Debug for Token<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Token(..)")
+    }
+}
+
+impl Claims {
+    /// Checks the times and the subject. The caller has verified the signature.
+    pub fn read(media_type: &str, payload: Value, now: Timestamp) -> Result<Claims, TokenError> {
+        let expiry = time(&payload, "exp")?.ok_or(TokenError::Claim("exp"))?;
+        let (issued, begins, ends) = (time(&payload, "iat")?, time(&payload, "nbf")?, expiry.after(LEEWAY));
+        if now >= ends {
+            return Err(TokenError::Expired(expiry));
+        }
+        if issued.max(begins) > Some(now.after(LEEWAY)) {
+            return Err(TokenError::Early);
+        }
+        let media_type = media_type.to_ascii_lowercase().trim_start_matches("application/").to_owned();
+        let subject = text(&payload, "sub")?.to_owned();
+        Ok(Claims { payload, media_type, subject, issued: issued.or(begins).unwrap_or_default(), ends })
+    }
+
+    /// Checks that this is an access token for the server. Kubernetes and Entra ID declare no type, so such a token
+    /// passes unless it looks like an ID token.
+    pub fn check_access(&self, settings: &IssuerSettings) -> Result<(), TokenError> {
+        let is_access = match (self.media_type.as_str(), self.payload["typ"].as_str()) {
+            ("at+jwt", _) => true,
+            // Keycloak declares the type in a claim.
+            ("jwt", Some(declared)) => declared.eq_ignore_ascii_case("bearer"),
+            ("jwt", None) => {
+                let is_for_console = settings.console_client.as_ref().is_some_and(|client| self.is_for(client));
+                !is_for_console && self.payload.get("nonce").is_none() && self.payload.get("events").is_none()
+            }
+            _ => false,
+        };
+        if !is_access {
+            return Err(TokenError::NotForAccess);
+        }
+        if self.payload.get("cnf").is_some() {
+            return Err(TokenError::Unsupported("proof of possession"));
+        }
+        if self.is_for(&settings.audience) { Ok(()) } else { Err(TokenError::Audience(settings.audience.clone())) }
+    }
+
+    /// Checks that this is the ID token of one login (OpenID Connect Core, 3.1.3.7).
+    pub fn check_login(&self, client: &str, nonce: &str) -> Result<(), TokenError> {
+        let is_only_audience = strings(&self.payload["aud"]).all(|audience| audience == client);
+        let checks = [
+            ("typ", self.media_type == "jwt"),
+            ("aud", self.is_for(client)),
+            ("azp", self.payload.get("azp").map_or(is_only_audience, |party| party == client)),
+            ("iat", self.payload.get("iat").is_some()),
+            ("nonce", self.payload["nonce"] == nonce),
+        ];
+        checks.into_iter().find(|(_, holds)| !holds).map_or(Ok(()), |(claim, _)| Err(TokenError::Claim(claim)))
+    }
+
+    fn is_for(&self, audience: &str) -> bool {
+        strings(&self.payload["aud"]).any(|named| named == audience)
+    }
+
+    pub(super) fn groups(&self, settings: &IssuerSettings) -> Option<&Value> {
+        find(&self.payload, groups_claim(settings))
+    }
+
+    pub fn identity(&self, issuer: &Issuer) -> Identity {
+        let values = self.groups(&issuer.settings).into_iter().flat_map(strings);
+        Identity {
+            subject: self.subject.clone(),
+            name: text(&self.payload, "preferred_username").unwrap_or(&self.subject).to_owned(),
+            values: values.filter(|value| issuer.groups_of(value).next().is_some()).map(str::to_owned).collect(),
+            issued: self.issued,
+        }
+    }
+}
+
+pub(super) fn groups_claim(settings: &IssuerSettings) -> &str {
+    settings.groups_claim.as_deref().unwrap_or("groups")
+}
+
+/// Follows a path with dots. The names on it may have dots too, as in `kubernetes.io.namespace`.
+fn find<'a>(object: &'a Value, path: &str) -> Option<&'a Value> {
+    let below = |(at, _): (usize, &str)| find(object.get(&path[..at])?, &path[at + 1..]);
+    object.get(path).or_else(|| path.match_indices('.').find_map(below))
+}
+
+/// Reads a string, or an array of them.
+pub(super) fn strings(value: &Value) -> impl Iterator<Item = &str> {
+    value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice).iter().filter_map(Value::as_str)
+}
+
+fn text<'a>(payload: &'a Value, claim: &'static str) -> Result<&'a str, TokenError> {
+    let is_plain = |text: &&str| (1..=TEXT_BYTES_MAX).contains(&text.len()) && !text.contains(char::is_control);
+    payload[claim].as_str().filter(is_plain).ok_or(TokenError::Claim(claim))
+}
+
+fn time(payload: &Value, claim: &'static str) -> Result<Option<Timestamp>, TokenError> {
+    let Some(value) = payload.get(claim) else { return Ok(None) };
+    let seconds =
+        value.as_f64().filter(|seconds| (0.0..=TIME_MAX).contains(seconds)).ok_or(TokenError::Claim(claim))?;
+    Ok(Some(Timestamp((seconds * 1000.0) as u64)))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn s37_an_id_token_belongs_to_one_client_and_one_login() {
+        let check = |claim: &str, value: Value| {
+            let mut payload = json!({"sub": "7", "aud": "console", "iat": 1, "exp": 9, "nonce": "n"});
+            payload[claim] = value;
+            Claims::read("JWT", payload, Timestamp(0))?.check_login("console", "n")
+        };
+        assert_eq!(check("azp", json!("console")), Ok(()));
+        assert_eq!(check("aud", json!(["console", "shop"])), Err(TokenError::Claim("azp")));
+        for claim in ["aud", "azp", "nonce"] {
+            assert_eq!(check(claim, json!("shop")), Err(TokenError::Claim(claim)));
+        }
+    }
+}
