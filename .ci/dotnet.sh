@@ -84,6 +84,8 @@ with private_servers.postgres() as url:
 
 # The cases that start MariaDB or further servers are the most expensive ones, and run only at night.
 cases='not (mariadb or failover.py or servers.py or settings.py or registered_keys.py or replies.py)'
+# .NET looks for a change of the trusted CAs only every five seconds.
+cases="$cases and not new_authority"
 [ -z "${HANDFAST_NIGHTLY:-}" ] || cases=
 start_conformance --driver "$tests driver" -k "$cases"
 # The arguments are the words of the command.

@@ -25,7 +25,7 @@ MYPYPATH=src:../conformance mypy ../../packaging/*.py ../../packaging/wheel/*.py
 # The tests often wait, so the suite runs beside them. Its drivers share the servers and databases.
 if [ $# = 0 ]; then
     # Both Python clients share their core, so asyncio repeats the cases with MariaDB or other servers only at night.
-    cases='mariadb or virtuoso or failover.py or servers.py or settings.py or registered_keys.py'
+    cases='mariadb or virtuoso or failover.py or servers.py or settings.py or registered_keys.py or new_authority'
     cases="not (python-asyncio and ($cases))"
     [ -z "${HANDFAST_NIGHTLY:-}" ] || cases=
     start_conformance --driver 'python conformance' --driver 'python conformance --asyncio' \

@@ -5,6 +5,7 @@ internal sealed class Ask(MessageField field, params MessageField[] answers)
 {
     public static readonly Ask Hello = new(Wire.Request.Hello, Wire.Reply.Welcome);
     public static readonly Ask KeepAlive = new(Wire.Request.KeepAlive);
+    public static readonly Ask RenewToken = new(Wire.Request.RenewToken);
     public static readonly Ask DeleteQueue = new(Wire.Request.DeleteQueue, Wire.Reply.Done);
     public static readonly Ask PurgeQueue = new(Wire.Request.PurgeQueue, Wire.Reply.Purged);
     public static readonly Ask ListQueues = new(Wire.Request.ListQueues, Wire.Reply.Queues);

@@ -36,6 +36,9 @@ internal sealed class Link : IDisposable
     /// <summary>Why the link has ended, or null.</summary>
     public Exception? End => end;
 
+    /// <summary>Whether nobody on the network can read along.</summary>
+    public bool IsPrivate => transport.IsPrivate;
+
     public bool IsIdle
     {
         get
@@ -60,7 +63,7 @@ internal sealed class Link : IDisposable
     };
 
     /// <summary>Connects and upgrades the connection. After a failure, the link has an <see cref="End"/>.</summary>
-    public async Task OpenAsync(Address address, Trust? trust, string key, int withinMs, CancellationToken token)
+    public async Task OpenAsync(Address address, Trust? trust, Credential key, int withinMs, CancellationToken token)
     {
         Background.Start("connection", () => Run(address, trust, key, withinMs));
         // The time limit applies to each step, and this one to a step that does not keep it.
@@ -131,7 +134,7 @@ internal sealed class Link : IDisposable
         }
     }
 
-    private void Run(Address address, Trust? trust, string key, int withinMs)
+    private void Run(Address address, Trust? trust, Credential key, int withinMs)
     {
         try
         {
@@ -144,7 +147,7 @@ internal sealed class Link : IDisposable
                 trust.Connect(transport, address, withinMs);
             }
             // The key is never sent where others can read it.
-            var authorization = key.Length > 0 && transport.IsPrivate ? $"Authorization: Bearer {key}\r\n" : "";
+            var authorization = IsPrivate ? key.Headers : "";
             transport.Write(
                 $"GET /session HTTP/1.1\r\nHost: {address}\r\nConnection: upgrade\r\n"
                 + $"Upgrade: handfast\r\n{authorization}\r\n");

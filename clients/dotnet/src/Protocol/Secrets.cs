@@ -1,4 +1,20 @@
+using System.Text.RegularExpressions;
+
 namespace Handfast;
+
+/// <summary>What a session authenticates with.</summary>
+/// <param name="key">No key is an empty string.</param>
+/// <param name="isFromFile">The key is that of <c>HANDFAST_KEY_FILE</c>.</param>
+internal sealed class Credential(string key, bool isFromFile)
+{
+    public string Key { get; } = key;
+
+    public bool Renews { get; } = isFromFile && Secrets.IsToken(key);
+
+    /// <summary>The lines for the head of an HTTP request.</summary>
+    public string Headers =>
+        (Key.Length > 0 ? $"Authorization: Bearer {Key}\r\n" : "") + (Renews ? "handfast-renews: 1\r\n" : "");
+}
 
 /// <summary>
 /// Reads keys from the environment and from files, such as systemd's credentials and the secrets of containers.
@@ -15,6 +31,9 @@ internal static class Secrets
         Environment.GetEnvironmentVariable(name)?.Trim() is { Length: > 0 } value ? value : null;
 
     public static bool IsKey(string text) => text.All(each => each is >= '!' and <= '~');
+
+    /// <summary>Returns whether the text has the form of an identity provider's token.</summary>
+    public static bool IsToken(string text) => Regex.IsMatch(text, @"^e[\w-]+\.[\w-]+\.[\w-]+\z");
 
     /// <summary>Returns the Unix mode of a file. It is 0 on Windows, and netstandard2.0 has no API for it.</summary>
     public static int Mode(string file) =>
@@ -49,7 +68,7 @@ internal static class Secrets
         {
             throw Refused("both HANDFAST_KEY and HANDFAST_KEY_FILE are set; unset one of them");
         }
-        if (file.StartsWith("hfk_", StringComparison.Ordinal) && !File.Exists(file))
+        if ((file.StartsWith("hfk_", StringComparison.Ordinal) || IsToken(file)) && !File.Exists(file))
         {
             throw Refused("HANDFAST_KEY_FILE has a key, and not the path of a file; use HANDFAST_KEY");
         }
@@ -63,6 +82,19 @@ internal static class Secrets
         catch (ArgumentException error)
         {
             throw Refused($"HANDFAST_KEY_FILE: {error.Message}");
+        }
+    }
+
+    /// <summary>The same, or <paramref name="earlier"/> while the file is missing or half written.</summary>
+    public static string AccessKeyOr(string? earlier)
+    {
+        try
+        {
+            return AccessKey();
+        }
+        catch (RefusedException) when (earlier is not null)
+        {
+            return earlier;
         }
     }
 

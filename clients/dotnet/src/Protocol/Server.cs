@@ -25,6 +25,9 @@ internal sealed class Server
     private readonly ConcurrentDictionary<(string Url, string Key), Server> others = new();
     private readonly CancellationTokenSource closing = new();
 
+    /// <summary>The key of the latest session.</summary>
+    private volatile string? acceptedKey;
+
     /// <summary>No key is an empty string. Null stands for the key in <c>HANDFAST_KEY_FILE</c>.</summary>
     public Server(string urlWithFingerprint, string? key)
     {
@@ -69,8 +72,18 @@ internal sealed class Server
     public ConcurrentDictionary<Session, bool> Reserved { get; } = new();
 
     /// <summary>Returns another queue manager, whose idle sessions are closed with those of this server.</summary>
-    public Server Other(string otherUrl, string otherKey) =>
-        others.GetOrAdd((otherUrl, otherKey), static other => new(other.Url, other.Key));
+    public Server Other(string otherUrl, string otherKey)
+    {
+        // Each new token would otherwise leave an entry behind.
+        foreach (var name in others.Keys.Where(each => each.Url == otherUrl && each.Key != otherKey))
+        {
+            if (Secrets.IsToken(name.Key) && others.TryRemove(name, out var earlier))
+            {
+                earlier.CloseIdle();
+            }
+        }
+        return others.GetOrAdd((otherUrl, otherKey), static other => new(other.Url, other.Key));
+    }
 
     /// <summary>
     /// Takes an idle session, or opens one. The caller hands it to <see cref="Keep"/>, or disposes of it.
@@ -223,12 +236,29 @@ internal sealed class Server
         }
     }
 
-    private Task<Session> ConnectAsync(CancellationToken token)
+    private async Task<Session> ConnectAsync(CancellationToken token)
     {
-        var current = key ?? Secrets.AccessKey();
-        return Members.ConnectAsync(
-            (address, withinMs, stop) => Session.OpenAsync(this, address, trust, current, withinMs, stop),
+        var accepted = acceptedKey;
+        var current = key ?? Secrets.AccessKeyOr(accepted);
+        try
+        {
+            return await ConnectAsync(current, token).ConfigureAwait(false);
+        }
+        catch (RefusedException) when (accepted is not null && accepted != current)
+        {
+            // A new key may reach its file before the server knows it (S41).
+            return await ConnectAsync(accepted, token).ConfigureAwait(false);
+        }
+    }
+
+    private async Task<Session> ConnectAsync(string current, CancellationToken token)
+    {
+        var credential = new Credential(current, isFromFile: key is null);
+        var session = await Members.ConnectAsync(
+            (address, withinMs, stop) => Session.OpenAsync(this, address, trust, credential, withinMs, stop),
             current.Length > 0,
-            token);
+            token).ConfigureAwait(false);
+        acceptedKey = current;
+        return session;
     }
 }

@@ -77,9 +77,9 @@ internal sealed class Session : IDisposable
     /// <summary>The temporary queue for the replies to this session's requests, once there is one.</summary>
     public string? ReplyQueue { get; set; }
 
-    /// <summary>Connects, and agrees on a version. No key is an empty string.</summary>
+    /// <summary>Connects, and agrees on a version.</summary>
     public static async Task<Session> OpenAsync(
-        Server server, Address address, Trust? trust, string key, int withinMs, CancellationToken token)
+        Server server, Address address, Trust? trust, Credential key, int withinMs, CancellationToken token)
     {
         var session = new Session(server, address);
         try
@@ -98,6 +98,10 @@ internal sealed class Session : IDisposable
             session.Welcome = welcome ?? throw session.Lost("no answer in time");
             session.Require(VersionMin, "this client");
             server.Name = session.Welcome.Text(Wire.Welcome.Name);
+            if (key.Renews && session.link.IsPrivate)
+            {
+                Renewal.Start(session.link, key.Key);
+            }
             return session;
         }
         catch (ConnectionLostException error)

@@ -13,6 +13,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -27,6 +28,8 @@ const (
 
 // ErrNoResponse is the cause of a request that may or may not have taken effect.
 var ErrNoResponse = errors.New("the Handfast server has not responded")
+
+var keyOrToken = regexp.MustCompile(`^(hfk_\w+|e[\w-]+\.[\w-]+\.[\w-]+)$`)
 
 // Redirect is the server of the running test, or nil. It gets the requests that are meant for any other server.
 var Redirect atomic.Pointer[Server]
@@ -55,6 +58,8 @@ type Server struct {
 	key, keyFile string
 	transport    *http.Transport
 	isForTests   bool
+	// The last key that a server has accepted, or else the first one.
+	accepted atomic.Pointer[string]
 }
 
 // New checks its arguments, and does not connect.
@@ -72,8 +77,11 @@ func New(address, key, keyFile string) (*Server, error) {
 	server.isForTests = address == os.Getenv("HANDFAST_TEST_SERVER")
 	if fingerprint != nil {
 		server.transport.TLSClientConfig = pinned(fingerprint)
+	} else {
+		server.transport.DialTLSContext = systemAuthorities.dial
 	}
-	_, err = server.currentKey()
+	first, err := server.currentKey()
+	server.accepted.Store(&first)
 	return server, err
 }
 
@@ -83,6 +91,9 @@ func (s *Server) currentKey() (string, error) {
 		return strings.TrimSpace(s.key), nil
 	}
 	key, err := os.ReadFile(s.keyFile)
+	if err != nil && keyOrToken.MatchString(s.keyFile) {
+		return "", errors.New("HANDFAST_KEY_FILE has a key, and not the path of a file; use HANDFAST_KEY")
+	}
 	if err != nil {
 		return "", fmt.Errorf("HANDFAST_KEY_FILE: %w", err)
 	}
@@ -116,11 +127,23 @@ func hadNoEffect(err error) bool {
 	return errors.As(err, &network) && network.Op == "dial" || errors.As(err, &problem) && problem.Code == "NOT_LEADER"
 }
 
+// ask uses the earlier key while the file is half written, or the server does not know its new key yet (S41).
 func (s *Server) ask(ctx context.Context, member string, request Request, result any) (http.Header, error) {
-	key, err := s.currentKey()
-	if err != nil {
-		return nil, err
+	accepted := *s.accepted.Load()
+	if key, _ := s.currentKey(); key != "" && key != accepted {
+		header, err := s.askWith(ctx, key, member, request, result)
+		if err == nil {
+			s.accepted.Store(&key)
+		}
+		var problem *Problem
+		if !errors.As(err, &problem) || problem.Status != http.StatusUnauthorized {
+			return header, err
+		}
 	}
+	return s.askWith(ctx, accepted, member, request, result)
+}
+
+func (s *Server) askWith(ctx context.Context, key, member string, request Request, result any) (http.Header, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	method := cmp.Or(request.Method, http.MethodPost)
@@ -131,6 +154,10 @@ func (s *Server) ask(ctx context.Context, member string, request Request, result
 	maps.Copy(outgoing.Header, request.Header)
 	if key != "" {
 		outgoing.Header.Set("Authorization", "Bearer "+key)
+	}
+	if s.keyFile != "" && strings.Count(key, ".") == 2 {
+		// The server then answers an expired token with 503. One that knows no tokens would refuse this header.
+		outgoing.Header.Set("Handfast-Renews", "1")
 	}
 	// An http.Client would follow a proxy's redirect with GET, which turns a send into a successful peek.
 	response, err := s.transport.RoundTrip(outgoing)

@@ -21,6 +21,11 @@ export function checkKey(source: string, key: string): string {
   return key;
 }
 
+/** Whether the text has the form of an identity provider's token. */
+export function isToken(text: string): boolean {
+  return /^e[\w-]+\.[\w-]+\.[\w-]+$/.test(text);
+}
+
 /** Returns the key that the environment has now, or an empty string. */
 export function accessKey(): string {
   const [key, file] = [process.env.HANDFAST_KEY?.trim() ?? "", process.env.HANDFAST_KEY_FILE];
@@ -30,7 +35,7 @@ export function accessKey(): string {
   if (key) {
     throw denied("both HANDFAST_KEY and HANDFAST_KEY_FILE are set; unset one of them");
   }
-  if (file.startsWith("hfk_") && !existsSync(file)) {
+  if ((file.startsWith("hfk_") || isToken(file)) && !existsSync(file)) {
     throw denied("HANDFAST_KEY_FILE has a key, and not the path of a file; use HANDFAST_KEY");
   }
   try {

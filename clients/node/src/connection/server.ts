@@ -7,7 +7,8 @@ import { BatchLimits } from "../transactions/batches.js";
 import { parseLocation, type Address } from "./addresses.js";
 import { Members } from "./members.js";
 import { redirection, type Redirection } from "./redirection.js";
-import { accessKey } from "./secrets.js";
+import { RotatingKey } from "./rotation.js";
+import { isToken } from "./secrets.js";
 import { Session, type Answer, type Ask } from "./session.js";
 import { Distrusted, Transport, type Limits } from "./transport.js";
 
@@ -28,6 +29,7 @@ export class Server {
   readonly #closed = new AbortController();
   #transport: Transport;
   #key: string | undefined;
+  readonly #rotatingKey = new RotatingKey();
   readonly #others = new Map<string, Server>();
   #redirection: Redirection | undefined;
   #shared: Session | undefined;
@@ -93,8 +95,9 @@ export class Server {
     if (redirected && !redirected.url) {
       throw new HandfastError("handfast/testing is loaded, and no test server is running; await TestServer.start()");
     }
-    const key = this.#key ?? accessKey();
-    const session = await this.members.connect((address, limits) => this.#open(address, key, limits), key !== "");
+    const open = (key: string, renews: boolean): Promise<Session> =>
+      this.members.connect((address, limits) => this.#open(address, key, renews, limits), key !== "");
+    const session = await (this.#key === undefined ? this.#rotatingKey.connect(open) : open(this.#key, false));
     redirected?.sessions.add(session);
     if (this.closed.aborted || this.#followRedirection() !== redirected) {
       session.close();
@@ -115,6 +118,12 @@ export class Server {
     this.closed.throwIfAborted();
     const name = `${url} ${key}`;
     const other = this.#others.get(name) ?? new Server(url, key, true);
+    // Each new token adds an entry, whose session the queue manager ends when the token has expired.
+    for (const [earlier, server] of this.#others) {
+      if (server.#shared?.isClosed && !server.#connecting && isToken(server.#key ?? "")) {
+        this.#others.delete(earlier);
+      }
+    }
     this.#others.set(name, other);
     return other;
   }
@@ -152,11 +161,11 @@ export class Server {
     return current;
   }
 
-  async #open(address: Address, key: string, limits: Limits): Promise<Session> {
+  async #open(address: Address, key: string, renews: boolean, limits: Limits): Promise<Session> {
     let session: Session | undefined;
     try {
       session = new Session(this, address, await this.#transport.connect(address, limits));
-      await session.open(key, limits);
+      await session.open(key, renews, limits);
       return session;
     } catch (cause) {
       session?.close();

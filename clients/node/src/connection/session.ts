@@ -11,6 +11,7 @@ import type { Welcome } from "../generated/wire.js";
 import { isLoopback, type Address } from "./addresses.js";
 import { Unavailable, type Members } from "./members.js";
 import { Decoder, encode, type Init } from "./protobuf.js";
+import { keepRenewing } from "./rotation.js";
 import { exchange, isOverloaded, type Limits } from "./transport.js";
 
 const VERSION = 17;
@@ -77,6 +78,7 @@ export class Session {
   readonly #waits = new Slots(WAITS_MAX);
   readonly #decoder = new Decoder<ServerFrames>("ServerFrames", RESPONSE_BYTES_MAX);
   #clock: NodeJS.Timeout | undefined;
+  #renewal: NodeJS.Timeout | undefined;
   #nextId = 1;
   #receives = 0;
   #silence = 0;
@@ -94,12 +96,13 @@ export class Session {
     return this.#isClosed || this.socket.destroyed;
   }
 
-  /** Upgrades the connection, and agrees on a version. */
-  async open(key: string, limits: Limits): Promise<void> {
+  /** Upgrades the connection, and agrees on a version. `renews`: the key is a token from the key file. */
+  async open(key: string, renews: boolean, limits: Limits): Promise<void> {
     const { socket, address } = this;
     // The key is never sent where others can read it.
     const isPrivate = address.isSecure || isLoopback(socket.remoteAddress ?? "");
-    const authorization = key && isPrivate ? `Authorization: Bearer ${key}\r\n` : "";
+    const renewal = renews ? "handfast-renews: 1\r\n" : "";
+    const authorization = key && isPrivate ? `Authorization: Bearer ${key}\r\n${renewal}` : "";
     const headers = `Host: ${address.hostAndPort}\r\nConnection: upgrade\r\nUpgrade: handfast\r\n${authorization}`;
     const response = await exchange(socket, `GET /session HTTP/1.1\r\n${headers}\r\n`, /\r\n\r\n/, limits);
     // The server sends nothing but heartbeats before the first request.
@@ -113,6 +116,9 @@ export class Session {
     const welcome = this.ask({ hello: { version: VERSION, client } }, "welcome", limits.milliseconds);
     this.welcome = await unlessAborted(welcome, [limits.signal]);
     this.require(VERSION_MIN, "this client");
+    if (renews && isPrivate && !this.isClosed) {
+      this.#renewal = keepRenewing(key, (token) => { this.#write(0, { renewToken: { token } }); });
+    }
   }
 
   #checkUpgrade(head: string): void {
@@ -214,6 +220,7 @@ export class Session {
     this.#isClosed = true;
     this.owner.sessions.delete(this);
     clearInterval(this.#clock);
+    clearInterval(this.#renewal);
     this.socket.destroy();
     for (const id of this.#calls.keys()) {
       this.#take(id)?.reject(this.#lost(reason));

@@ -5,6 +5,7 @@ import net from "node:net";
 import tls from "node:tls";
 import { ignore, unlessAborted, within } from "../concurrency.js";
 import type { Address } from "./addresses.js";
+import { currentAuthorities } from "./authorities.js";
 
 const RESPONSE_BYTES_MAX = 64 << 10;
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/;
@@ -83,7 +84,7 @@ export class Transport {
       // This CA signs for its own servers alone, so their names do not matter.
       this.#pinned = { secureContext, checkServerIdentity: ignore };
     }
-    const socket = await handshake(address, this.#pinned ?? {}, limits);
+    const socket = await handshake(address, this.#pinned ?? currentAuthorities(), limits);
     if (!socket.authorized) {
       socket.destroy();
       // The fingerprint names only the key, so the server may have another certificate for it by now.

@@ -112,6 +112,9 @@ _streams: weakref.WeakSet[Stream] = weakref.WeakSet()
 def _drop_inherited_sockets() -> None:
     """Runs in the child of a fork. Its copies of the sockets would keep a dead parent's messages locked."""
     inherited = [fileno for stream in list(_streams) if (fileno := stream.fileno()) >= 0]
+    for stream in list(_streams):
+        if isinstance(stream, SharedStream):
+            stream.lock = threading.RLock()  # The thread that may hold it is not in the child.
     _streams.clear()
     if inherited:
         # The descriptors stay taken, because their socket objects close them later.
@@ -324,6 +327,7 @@ class SharedStream:
         self.received, self.is_private = stream.received, stream.is_private
         self.lock = threading.RLock()
         self._stream = stream
+        _streams.add(self)
 
     async def write(self, data: bytes) -> None:
         with self.lock:

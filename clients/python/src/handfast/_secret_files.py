@@ -3,12 +3,18 @@
 from __future__ import annotations
 
 import os
+import re
 import stat
 from pathlib import Path
 
 from .errors import ACCESS_DENIED, Refused
 
 KEY, KEY_FILE = "HANDFAST_KEY", "HANDFAST_KEY_FILE"
+
+
+def is_token(text: str) -> bool:
+    """Whether the text has the form of an identity provider's token."""
+    return bool(re.fullmatch(r"e[\w-]+\.[\w-]+\.[\w-]+", text, re.ASCII))
 
 
 def read_secret(path: Path) -> str:
@@ -30,7 +36,7 @@ def access_key() -> str:
     key, file = os.environ.get(KEY, "").strip(), os.environ.get(KEY_FILE)
     if key and file:
         raise Refused(f"both {KEY} and {KEY_FILE} are set; unset one of them", ACCESS_DENIED)
-    if file and file.startswith("hfk_") and not os.path.exists(file):
+    if file and (file.startswith("hfk_") or is_token(file)) and not os.path.exists(file):
         raise Refused(f"{KEY_FILE} has a key, and not the path of a file; use {KEY}", ACCESS_DENIED)
     try:
         return read_secret(Path(file)) if file else key

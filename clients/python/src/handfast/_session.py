@@ -11,6 +11,7 @@ import re
 import ssl
 import sys
 import time
+import weakref
 from collections import deque
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -25,6 +26,7 @@ from ._batches import BatchLimits
 from ._io import Blocking, Broken, Io, Owner, Stream
 from ._members import Members, Unavailable
 from ._protobuf import Malformed, read_varint
+from ._renewal import READ_INTERVAL, Renewal, is_renewable
 from ._secret_files import KEY, KEY_FILE, access_key
 from ._tls import Distrusted, Trust, is_overloaded
 from .errors import (
@@ -156,7 +158,9 @@ class Server:
         if url not in self._others:
             self._others.setdefault(url, Server(url, self.io, key))
         other = self._others[url]
-        other._own_key = key
+        if other._own_key != key:
+            other._own_key = key
+            other.close()  # Its idle sessions would end when their token expires.
         return other
 
     async def session(self) -> Session:
@@ -212,15 +216,25 @@ class Server:
             self.keep(session)
 
     async def connect(self) -> Session:
-        """Connects with the key accepted earlier. A changed variable or file is used only once that key is refused."""
+        """Connects with the key accepted earlier. A changed variable or file is used only once that key is refused.
+
+        The token in a file comes first instead, because the earlier one expires (S41).
+        """
         if self._own_key is not None:
             return await self._connect(self._own_key)
-        current = access_key()
-        if self._key and current and current != self._key:
-            with contextlib.suppress(Refused):
-                return await self._connect(self._key)
+        accepted = self._key
+        try:
+            current = access_key() or accepted
+        except Refused:
+            if not accepted:
+                raise
+            current = accepted  # The file may be half written.
+        if not accepted or current == accepted:
             return await self._connect(current)
-        return await self._connect(self._key or current)
+        first, second = (current, accepted) if is_renewable(accepted) else (accepted, current)
+        with contextlib.suppress(Refused):
+            return await self._connect(first)
+        return await self._connect(second)
 
     async def _connect(self, key: str) -> Session:
         if not re.fullmatch("[!-~]*", key):
@@ -246,7 +260,7 @@ class Server:
             raise Unreachable(f"{self.url} cannot be reached: {error}; {remedy}") from error
         session = Session(self, address, stream)
         try:
-            await session.open(key, within)
+            await session.open(key, within, renews=self._own_key is None and is_renewable(key))
         except Lost as error:
             raise Unreachable(str(error)) from error
         except BaseException:
@@ -310,13 +324,16 @@ class Session:
     def _heartbeat(self) -> float:
         return self.welcome.heartbeat_ms / 1000 or HEARTBEAT
 
-    async def open(self, key: str, within: float) -> None:
+    async def open(self, key: str, within: float, *, renews: bool) -> None:
         lines = [
             "GET /session HTTP/1.1",
             f"Host: {self.address.host_and_port}",
             "Connection: upgrade",
             "Upgrade: handfast",
         ]
+        renews = renews and self._stream.is_private
+        if renews:
+            lines.append("handfast-renews: 1")
         # The API key is never sent over an insecure connection.
         if key and self._stream.is_private:
             lines.append(f"Authorization: Bearer {key}")
@@ -337,6 +354,20 @@ class Session:
             said = f"speaks version {welcome.version} of the protocol; this client speaks 1 to {VERSION}"
             raise Unreadable(f"{self.server.url} {said}; update the package handfast")
         self.welcome = welcome
+        if renews:
+            self._keep_renewing(Renewal(key))
+
+    def _keep_renewing(self, renewal: Renewal) -> None:
+        """Runs in the background until the session is closed or forgotten."""
+        reference = weakref.ref(self)
+
+        def due() -> bytes | None:
+            session = reference()
+            if session is None or session.is_closed:
+                return None
+            return b"" if session.is_torn else renewal.due()
+
+        self._stream, _ = self.server.io.write_regularly(self._stream, READ_INTERVAL, due)
 
     def _check_upgrade(self, head: bytes) -> None:
         status, line = head.split(b" ")[1:2], head.split(b"\r\n")[0].decode("latin-1")

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
+import os
 import re
 import ssl
 import time
@@ -29,10 +31,13 @@ class Trust:
         if fingerprint and not re.fullmatch(PREFIX + "[0-9a-fA-F]{64}", fingerprint):
             raise ValueError(f"{fingerprint} is not a fingerprint; expected {PREFIX} and 64 hexadecimal digits")
         self._fingerprint = fingerprint.lower()
+        self._store = _store_version()
         self._context = None if fingerprint else ssl.create_default_context()
 
     async def context(self, io: Io, host: str, port: int, within: float) -> ssl.SSLContext:
         """Returns the TLS context. The first call fetches the certificate that the fingerprint identifies."""
+        if not self._fingerprint:
+            self._follow_store()
         context = self._context
         if context is None:
             authority = await _fetch_authority(io, host, port, within)
@@ -49,10 +54,29 @@ class Trust:
             self._context = context
         return context
 
+    def _follow_store(self) -> None:
+        """Loads the system's CAs again if they have changed. A missing or empty file leaves the earlier ones (S40)."""
+        store = _store_version()
+        if self._context and store != self._store:
+            context = ssl.create_default_context()
+            if context.cert_store_stats()["x509"] or not self._context.cert_store_stats()["x509"]:
+                self._context = context
+            self._store = store
+
     def forget_authority(self) -> None:
         """The fingerprint names only the key, so the server may have another certificate for it by now."""
         if self._fingerprint:
             self._context = None
+
+
+def _store_version() -> list[tuple[int, int, int]]:
+    """Changes with the file and the directory of the system's CAs, which are too slow to load for each connection."""
+    paths, versions = ssl.get_default_verify_paths(), []
+    for path in filter(None, (paths.cafile, paths.capath)):
+        with contextlib.suppress(OSError):
+            status = os.stat(path)
+            versions.append((status.st_ino, status.st_size, status.st_ctime_ns))
+    return versions
 
 
 async def _fetch_authority(io: Io, host: str, port: int, within: float) -> str:

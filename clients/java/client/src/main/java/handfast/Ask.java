@@ -4,6 +4,7 @@ package handfast;
 enum Ask {
     HELLO(Wire.Request.HELLO, Wire.Reply.WELCOME),
     KEEP_ALIVE(Wire.Request.KEEP_ALIVE),
+    RENEW_TOKEN(Wire.Request.RENEW_TOKEN),
     DELETE_QUEUE(Wire.Request.DELETE_QUEUE, Wire.Reply.DONE),
     PURGE_QUEUE(Wire.Request.PURGE_QUEUE, Wire.Reply.PURGED),
     LIST_QUEUES(Wire.Request.LIST_QUEUES, Wire.Reply.QUEUES),

@@ -104,6 +104,10 @@ final class Link {
         }
     }
 
+    boolean isOpen() {
+        return channel.isOpen();
+    }
+
     /** Returns whether nobody on the network can read along. */
     boolean isPrivate() {
         return tls != null || loopback;

@@ -35,7 +35,7 @@ final class SecretFiles {
         if (!Handfast.variable("HANDFAST_KEY", "").isEmpty()) {
             throw refused("both HANDFAST_KEY and HANDFAST_KEY_FILE are set; unset one of them");
         }
-        if (file.startsWith("hfk_") && !Files.exists(Path.of(file))) {
+        if ((file.startsWith("hfk_") || isToken(file)) && !Files.exists(Path.of(file))) {
             throw refused("HANDFAST_KEY_FILE has a key, and not the path of a file; use HANDFAST_KEY");
         }
         String key;
@@ -48,6 +48,20 @@ final class SecretFiles {
             throw refused("HANDFAST_KEY_FILE: " + file + " has a space or another character that no key has");
         }
         return key;
+    }
+
+    /** The same, or {@code earlier} while the file is missing or half written. */
+    static String accessKeyOr(String earlier) {
+        try {
+            return accessKey();
+        } catch (RefusedException unusable) {
+            return earlier;
+        }
+    }
+
+    /** Returns whether the text has the form of an identity provider's token. */
+    static boolean isToken(String text) {
+        return text.startsWith("e") && text.matches("[\\w-]+\\.[\\w-]+\\.[\\w-]+");
     }
 
     private static RefusedException refused(String text) {

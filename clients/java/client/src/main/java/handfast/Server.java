@@ -37,6 +37,8 @@ final class Server {
     private final Set<Session> owners = ConcurrentHashMap.newKeySet();
     private final Map<SharedBranch.Key, SharedBranch> branches = new ConcurrentHashMap<>();
     private final BatchLimits batchLimits = new BatchLimits();
+    /** The key of the latest session, or null. */
+    private volatile String acceptedKey;
     private volatile Fields welcome;
     private volatile boolean closed;
     private volatile boolean leavesSpansToAgent;
@@ -86,7 +88,10 @@ final class Server {
     }
 
     String currentKey() {
-        return key == null ? SecretFiles.accessKey() : key;
+        if (key != null) {
+            return key;
+        }
+        return acceptedKey == null ? SecretFiles.accessKey() : SecretFiles.accessKeyOr(acceptedKey);
     }
 
     void leaveSpansToAgent() {
@@ -115,6 +120,13 @@ final class Server {
 
     /** Returns another queue manager, whose idle sessions are closed with those of this server. */
     Server other(String otherUrl, String otherKey) {
+        // Each new token would otherwise leave an entry and its idle sessions behind.
+        others.forEach((name, earlier) -> {
+            if (name.get(0).equals(otherUrl) && !earlier.key.equals(otherKey) && SecretFiles.isToken(earlier.key)) {
+                others.remove(name);
+                earlier.close();
+            }
+        });
         return others.computeIfAbsent(List.of(otherUrl, otherKey), absent -> new Server(otherUrl, otherKey, false));
     }
 
@@ -201,8 +213,22 @@ final class Server {
         if (target != this) {
             return target.connect();
         }
+        String accepted = acceptedKey;
         String current = currentKey();
+        try {
+            return connect(current);
+        } catch (RefusedException refused) {
+            if (accepted == null || accepted.equals(current)) {
+                throw refused;
+            }
+            // A new key may reach its file before the server knows it (S41).
+            return connect(accepted);
+        }
+    }
+
+    private Session connect(String current) {
         Session session = members.connect((address, withinMs) -> open(address, current, withinMs), !current.isEmpty());
+        acceptedKey = current;
         welcome = session.welcome();
         LOG.log(System.Logger.Level.DEBUG, "connected to {0}", session.address());
         return session;
@@ -213,7 +239,7 @@ final class Server {
         try {
             Link link = trust == null ? Link.open(address, null, withinMs) : trust.connect(address, withinMs);
             session = new Session(this, address, link);
-            session.open(current, withinMs);
+            session.open(current, key == null && SecretFiles.isToken(current), withinMs);
             Session opened = session;
             session = null;
             return opened;

@@ -90,12 +90,13 @@ final class Session {
         return main.replaceFirst("^.*[/\\\\]", "");
     }
 
-    /** Upgrades the connection, and agrees on a version. */
-    void open(String key, long withinMs) throws IOException {
+    /** Upgrades the connection, and agrees on a version. {@code renews}: the key is a token from the key file. */
+    void open(String key, boolean renews, long withinMs) throws IOException {
         // The key is never sent where others can read it.
         String authorization = key.isEmpty() || !link.isPrivate() ? "" : "Authorization: Bearer " + key + "\r\n";
         link.write(ISO_8859_1.encode("GET /session HTTP/1.1\r\nHost: " + address
-            + "\r\nConnection: upgrade\r\nUpgrade: handfast\r\n" + authorization + "\r\n"));
+            + "\r\nConnection: upgrade\r\nUpgrade: handfast\r\n" + authorization
+            + (renews ? "handfast-renews: 1\r\n" : "") + "\r\n"));
         long until = Clock.now() + withinMs;
         String response = "";
         while (!response.contains("\r\n\r\n") && response.length() < HEAD_BYTES_MAX) {
@@ -107,6 +108,9 @@ final class Session {
         welcome =
             ask(Ask.HELLO, new Encoder().number(Wire.Hello.VERSION, VERSION).text(Wire.Hello.CLIENT, CLIENT), withinMs);
         require(VERSION_MIN, "this client");
+        if (renews && link.isPrivate()) {
+            Renewal.start(link, key);
+        }
     }
 
     private void checkUpgrade(String head) {

@@ -32,6 +32,7 @@ final class Trust {
     private static final int RESPONSE_BYTES_MAX = 64 << 10;
 
     private final String fingerprint;
+    private final TrustStore store = new TrustStore();
     private volatile SSLContext context;
 
     /** The fingerprint may be empty. */
@@ -45,8 +46,10 @@ final class Trust {
 
     /** Throws a {@link GeneralSecurityException} if the server is not the expected one. */
     Link connect(Address address, long withinMs) throws IOException, GeneralSecurityException {
-        if (context == null) {
-            context = fingerprint.isEmpty() ? SSLContext.getDefault() : pinned(fetchAuthority(address, withinMs));
+        if (fingerprint.isEmpty()) {
+            context = store.context();
+        } else if (context == null) {
+            context = pinned(fetchAuthority(address, withinMs));
         }
         try {
             // A pinned authority signs only for its own servers, so their names do not matter.

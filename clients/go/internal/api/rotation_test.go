@@ -1,0 +1,72 @@
+package api
+
+import (
+	"context"
+	"encoding/pem"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+)
+
+func write(t *testing.T, file, text string) {
+	t.Helper()
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestTheLastAcceptedKeyBridgesARotation(t *testing.T) {
+	var known atomic.Value
+	member := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		key, renews := r.Header.Get("Authorization"), r.Header.Get("Handfast-Renews") == "1"
+		if key != known.Load() || renews != (key == "Bearer e1.2.3") {
+			w.WriteHeader(http.StatusUnauthorized)
+		}
+	}))
+	defer member.Close()
+	file := filepath.Join(t.TempDir(), "key")
+	write(t, file, "old")
+	server, err := New(member.URL, "", file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, step := range []struct {
+		filed, known string
+		isServed     bool
+	}{
+		{"", "old", true}, {"new", "old", true}, {"new", "new", true}, {"", "new", true}, {"new", "old", false},
+		{"e1.2.3", "e1.2.3", true},
+	} {
+		write(t, file, step.filed)
+		known.Store("Bearer " + step.known)
+		if _, err := server.Do(context.Background(), Request{}, nil); (err == nil) != step.isServed {
+			t.Errorf("%+v gives %v", step, err)
+		}
+	}
+}
+
+func TestANewAuthorityIsTrustedWithoutARestart(t *testing.T) {
+	member := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Connection", "close")
+	}))
+	defer member.Close()
+	file := filepath.Join(t.TempDir(), "ca.pem")
+	t.Setenv("SSL_CERT_FILE", file)
+	t.Setenv("SSL_CERT_DIR", t.TempDir())
+	defer func(usual *authorities) { systemAuthorities = usual }(systemAuthorities)
+	systemAuthorities = newAuthorities()
+	server, err := New(member.URL, "", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	authority := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: member.Certificate().Raw})
+	for step, text := range []string{"", string(authority), "half written"} {
+		write(t, file, text)
+		if _, err := server.Do(context.Background(), Request{}, nil); (err == nil) != (step > 0) {
+			t.Errorf("step %d gives %v", step, err)
+		}
+	}
+}
