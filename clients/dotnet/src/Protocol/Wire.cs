@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: 83dd12ee2d3298628a7abd2fdcb7bcfec28073518cc2e3660d198311916343a5
+// Digest of its definitions: ac5525011fef595bc83372f9d4938e9826059709af58a031453f8335eaf799c4
 namespace Handfast;
 
 /// <summary>The fields of the protocol's messages, and the values of its enums.</summary>
