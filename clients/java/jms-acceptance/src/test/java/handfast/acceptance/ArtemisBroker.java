@@ -27,10 +27,10 @@ final class ArtemisBroker implements Broker {
 
     private final EmbeddedActiveMQ embedded = new EmbeddedActiveMQ();
     private final Configuration configuration = new ConfigurationImpl();
+    private final String url;
     private final ActiveMQXAConnectionFactory factory;
 
     ArtemisBroker(Path directory) throws Exception {
-        String url;
         try (ServerSocket free = new ServerSocket(0, 1, InetAddress.getByName("127.0.0.1"))) {
             url = "tcp://127.0.0.1:" + free.getLocalPort();
         }
@@ -73,6 +73,10 @@ final class ArtemisBroker implements Broker {
     @Override
     public void deleteQueue(String name) throws Exception {
         embedded.getActiveMQServer().destroyQueue(SimpleString.of(name), null, false, true);
+    }
+
+    String url() {
+        return url;
     }
 
     void stop() throws Exception {
