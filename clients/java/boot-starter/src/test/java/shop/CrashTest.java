@@ -22,9 +22,9 @@ class CrashTest {
         String command = "'" + String.join("' '", Child.java(Shop.class, "--spring.profiles.active=jdbc")) + "'";
         Files.writeString(directory.resolve("plan.toml"), plan.replace("java -jar target/shop.jar", command));
         Files.writeString(directory.resolve("schema.sql"), "create table booking (body text)");
-        Files.write(directory.resolve("orders.txt"), IntStream.range(0, 300).mapToObj(n -> "order " + n).toList());
+        Files.write(directory.resolve("orders.txt"), IntStream.range(0, 5_000).mapToObj(n -> "order " + n).toList());
         String output = Child.run(List.of(TestServer.program(), "crash-test", "--plan", directory + "/plan.toml",
-            "--kills", "50", "--dir", directory + "/report"));
+            "--kills", System.getenv().getOrDefault("HANDFAST_KILLS", "200"), "--dir", directory + "/report"));
         assertTrue(output.contains("PASSED"), output);
     }
 }

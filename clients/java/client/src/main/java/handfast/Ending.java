@@ -38,6 +38,8 @@ final class Ending {
     private Outcome outcome = Outcome.UNDECIDED;
     /** The commit request. Once it is made, the coordinator alone decides the other queue managers. */
     private Session.Call request;
+    /** The report that the client has not waited for (P157), or null. */
+    private Session.Call aheadReport;
     private boolean prepared;
     /** While a framework's transaction is open, the server could not answer a rollback. */
     private boolean preparing;
@@ -73,7 +75,7 @@ final class Ending {
 
     void commit(List<Encoder> sends, boolean shared) {
         try {
-            outcome = id == null ? Outcome.COMMITTED : within ? report(false) : decide(sends, shared);
+            outcome = id == null || isConfirmed() ? Outcome.COMMITTED : within ? report(false) : decide(sends, shared);
             if (!hasCommitted()) {
                 checkRolledBack();
                 throw new RolledBackException("rolled back: " + outcome.reason(), id, true, null);
@@ -280,6 +282,26 @@ final class Ending {
             : new Outcome(Outcome.State.ROLLED_BACK, last.name() + " could not commit: " + decision.error());
     }
 
+    /** Reports the framework's commit with the session's next request, once. */
+    void reportAhead() {
+        if (aheadReport == null) {
+            aheadReport = session.startWithNext(Ask.REPORT_OUTCOME, new Encoder().text(Wire.ReportOutcome.GTRID, id)
+                .flag(Wire.ReportOutcome.COMMITTED, true).flag(Wire.ReportOutcome.AHEAD, true));
+        }
+    }
+
+    /** Returns whether a response to {@link #reportAhead} has been read. */
+    boolean isAnswered() {
+        return aheadReport != null && aheadReport.answerSoFar() != null;
+    }
+
+    /** Returns whether that response is a commit, after which nothing is left to do. */
+    boolean isConfirmed() {
+        return isAnswered() && aheadReport.answerSoFar().is(Wire.Reply.OUTCOME)
+            && Outcome.of(aheadReport.answerSoFar()).state() == Outcome.State.COMMITTED;
+    }
+
+    /** After {@link #reportAhead}, this second report makes the server check at once. */
     private Outcome report(boolean committed) {
         long until = Clock.now() + Session.PATIENCE;
         Outcome told = Outcome.UNDECIDED;
@@ -287,6 +309,9 @@ final class Ending {
             Encoder report =
                 new Encoder().text(Wire.ReportOutcome.GTRID, id).flag(Wire.ReportOutcome.COMMITTED, committed);
             told = read(session.ask(Ask.REPORT_OUTCOME, report, Session.PATIENCE));
+            if (aheadReport != null) {
+                session.settle(aheadReport);
+            }
         } catch (RequestException error) {
             // A report over another session decides nothing (P11). The coordinator asks the database itself.
             session.close();

@@ -62,6 +62,11 @@ final class Session {
             this.ask = ask;
             this.id = id;
         }
+
+        /** Returns the response or refusal, or null if none has been read yet. */
+        Fields answerSoFar() {
+            return answer;
+        }
     }
 
     private final Server server;

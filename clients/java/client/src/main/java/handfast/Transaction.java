@@ -195,6 +195,23 @@ public final class Transaction extends QueueOperations implements AutoCloseable 
     }
 
     /**
+     * Commits, and returns a new transaction with the same timeout, which must be ended like any other. It is meant for
+     * listener containers. After {@link #within}, call it only if the database has confirmed its commit.
+     *
+     * <p>If the only resource is that of {@code within}, on PostgreSQL, MariaDB or MySQL, this may return before the
+     * server has checked the database. Any outcome but a commit is then only logged. The new transaction commits behind
+     * this one, and awaits the outcome when a receive finds no message, or when it ends in another way.
+     */
+    public Transaction commitAndBegin() {
+        return new Transaction(work.commitAndBegin());
+    }
+
+    /** Waits for the predecessors from {@link #commitAndBegin}, so that a send elsewhere does not overtake theirs. */
+    public void awaitEarlierOutcomes() {
+        work.awaitEarlierOutcomes();
+    }
+
+    /**
      * Ends the work of a transaction from {@link Handfast#joinTransaction}, and prepares its databases. The owner
      * decides the outcome.
      *

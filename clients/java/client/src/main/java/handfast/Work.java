@@ -54,6 +54,8 @@ final class Work {
     private final Map<String, Integer> batchSizes = new HashMap<>();
     private final List<Encoder> lastSends = new ArrayList<>();
     private final Unjoined unjoined = new Unjoined();
+    /** The predecessors from {@link #commitAndBegin}. */
+    private PendingOutcomes earlier = new PendingOutcomes();
     private long lastSendsBytes;
     private long receivedBytes;
     private boolean hasCiphertext;
@@ -70,6 +72,7 @@ final class Work {
     /** Runs SQL in the database's transaction. It is null unless {@code within} has enlisted. */
     private volatile SqlExecutor executor;
     private String withinResource;
+    private String withinKind;
     private ErrorCodes errorCodes;
     /** The server's statement that shows whether the connection of {@link #executor} works. */
     private volatile String probe;
@@ -120,6 +123,9 @@ final class Work {
                 batch = mustSucceed("a receive",
                     () -> options.stop() == null ? wait.get() : options.stop().waking(target.session, wait));
             }
+            if (batch.isEmpty()) {
+                earlier.awaitAll();
+            }
             checkNotEnding("receive");
             if (batch.isEmpty() && Thread.currentThread().isInterrupted()) {
                 throw new WaitInterruptedException();
@@ -141,6 +147,7 @@ final class Work {
             : new Encoder().message(Wire.Receive.TRANSACTION, target.name).text(Wire.Receive.QUEUE, queue)
                 .number(Wire.Receive.WAIT_MS, waitMs).message(Wire.Receive.BEGIN, begin)
                 .flag(Wire.Receive.IN_ORDER, options.isInOrder());
+        earlier.reportAhead();
         Fields answer = target.session.receiveWhile(many ? Ask.RECEIVE_MANY : Ask.RECEIVE, request, wanted);
         return take(target.session, queue, answer);
     }
@@ -303,6 +310,7 @@ final class Work {
                 needsClosing = answer.flag(Wire.Enlisted.NEEDS_CLOSING);
                 executor = given;
                 withinResource = resource;
+                withinKind = answer.message(Wire.Enlisted.RESOURCE).text(Wire.Resource.KIND);
                 errorCodes = new ErrorCodes(
                     answer.texts(Wire.Enlisted.OUTAGE_ERRORS), answer.texts(Wire.Enlisted.MESSAGE_ERRORS));
                 Unjoined.noteWithin(resource);
@@ -338,6 +346,7 @@ final class Work {
         try {
             enter();
             mustSucceed("the prepare", () -> {
+                earlier.awaitUnlessAt(withinResource);
                 steps().prepare(lastSends, executor, probe, needsClosing);
                 return null;
             });
@@ -472,6 +481,7 @@ final class Work {
         }
         checkEnded(end(true, last -> {
             unjoined.warnUnless(resource -> resource.equals(withinResource) || databases.containsKey(resource));
+            earlier.awaitUnlessAt(withinResource);
             if (fault == null && finishes && !lastSends.isEmpty()) {
                 try {
                     flush();
@@ -502,10 +512,47 @@ final class Work {
         }));
     }
 
+    /** Returns the next transaction. Where P157 allows it, that takes over the session and the wait for the outcome. */
+    Work commitAndBegin() {
+        lastTurn();
+        try {
+            Work next = new Work(server, timeoutMs, takeSession, returnSession);
+            if (!canReportAhead()) {
+                commit();
+                return next;
+            }
+            tracing.commit(() -> earlier.add(steps, withinResource));
+            over = true;
+            unjoined.warnUnless(withinResource::equals);
+            batchSizes.keySet().forEach(server.batchLimits()::grow);
+            next.session = session;
+            next.earlier = earlier;
+            earlier = new PendingOutcomes();
+            return next;
+        } finally {
+            turn.unlock();
+        }
+    }
+
+    private boolean canReportAhead() {
+        return !over && fault == null && steps != null && steps.isPrepared() && !shared && databases.isEmpty()
+            && remotes.isEmpty() && earlier.accepts(withinKind);
+    }
+
+    void awaitEarlierOutcomes() {
+        turn.lock();
+        try {
+            earlier.awaitAll();
+        } finally {
+            turn.unlock();
+        }
+    }
+
     /** Asks for a successor in a chain while this transaction is still active, in one write with its commit. */
     Transaction.Next commitAndReceive(String queue) {
         lastTurn();
         try {
+            earlier.awaitAll();
             if (!canBeFollowed(queue)) {
                 commit();
                 return null;
@@ -612,6 +659,7 @@ final class Work {
             } finally {
                 if (session != null) {
                     steps.release();
+                    earlier.awaitAll();
                     if (!hasSuccessor) {
                         returnSession.accept(session);
                     }

@@ -289,7 +289,7 @@ class JmsConnection implements QueueConnection, TopicConnection {
         }
         setStarted(false);
         sessions.forEach(session -> session.turns().awaitAll());
-        sessions.forEach(session -> session.work().releasePrefetched());
+        sessions.forEach(session -> session.work().pauseReceiving());
     }
 
     private void setStarted(boolean value) throws JMSException {

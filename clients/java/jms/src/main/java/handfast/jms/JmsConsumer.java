@@ -217,7 +217,7 @@ final class JmsConsumer implements QueueReceiver, TopicSubscriber {
         session.turns().finish(this);
         if (first) {
             session.forget(this);
-            session.work().releasePrefetched();
+            session.work().pauseReceiving();
             session.work().acknowledgeDeferred(this);
             source.release().run();
         }

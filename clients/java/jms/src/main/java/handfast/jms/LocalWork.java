@@ -32,6 +32,9 @@ final class LocalWork extends Work {
     private final AtomicInteger urgent = new AtomicInteger();
     private volatile Stop waiting;
     private Transaction transaction;
+    /** The next transaction, from a commit that has not waited for its outcome (P157), or null. */
+    private volatile Transaction successor;
+    private boolean commitsAhead;
     private boolean hasWork;
     private volatile boolean hasReceived;
     /** The transaction follows a database's, and so must not end before that has. */
@@ -48,7 +51,8 @@ final class LocalWork extends Work {
 
     private Transaction transaction() {
         if (transaction == null) {
-            transaction = begin();
+            transaction = successor == null ? begin() : successor;
+            successor = null;
         }
         return transaction;
     }
@@ -96,8 +100,23 @@ final class LocalWork extends Work {
     }
 
     @Override
-    void releasePrefetched() {
+    void pauseReceiving() {
         prefetch.release();
+        if (successor != null) {
+            awaitOutcomes();
+        }
+    }
+
+    /** Waits until the server has concluded the session's earlier commits. */
+    void awaitOutcomes() {
+        urgently(() -> {
+            if (successor != null) {
+                successor.close();
+                successor = null;
+            } else if (transaction != null) {
+                transaction.awaitEarlierOutcomes();
+            }
+        });
     }
 
     @Override
@@ -200,6 +219,10 @@ final class LocalWork extends Work {
         });
     }
 
+    void allowCommitAhead() {
+        urgently(() -> commitsAhead = isWithin);
+    }
+
     /** Makes the prepare and the commit fail. */
     void doom(RuntimeException cause) {
         urgently(() -> lost = cause);
@@ -218,7 +241,9 @@ final class LocalWork extends Work {
                 rollback("an earlier part of the JMS transaction has failed: " + cause.getMessage());
                 throw Errors.linked(new TransactionRolledBackException("rolled back: " + cause.getMessage()), cause);
             }
-            if (hasWork) {
+            if (commitsAhead) {
+                successor = Errors.checked(transaction::commitAndBegin);
+            } else if (hasWork) {
                 Errors.runChecked(() -> prefetch.commit(transaction));
             }
         } finally {
@@ -255,7 +280,7 @@ final class LocalWork extends Work {
 
     @Override
     void close() {
-        prefetch.release();
+        pauseReceiving();
         try {
             rollback("the JMS session was closed");
         } catch (JMSException error) {
@@ -282,6 +307,7 @@ final class LocalWork extends Work {
         hasWork = false;
         hasReceived = false;
         isWithin = false;
+        commitsAhead = false;
         awaitsPrepare = false;
     }
 

@@ -103,6 +103,16 @@ public final class SessionTransaction {
     /** Returns what takes a send that the current thread makes in this session. */
     static Work workOfSend(JmsSession sender, Destination replyTo) throws JMSException {
         SessionTransaction bound = BOUND.get();
+        Work chosen = chooseWork(bound, sender, replyTo);
+        if (bound != null && chosen != bound.work && chosen != bound.late) {
+            // This send must not overtake those of the listener's earlier messages.
+            bound.work.awaitOutcomes();
+        }
+        return chosen;
+    }
+
+    private static Work chooseWork(SessionTransaction bound, JmsSession sender, Destination replyTo)
+            throws JMSException {
         Work own = sender.work();
         if ((bound == null || sender != bound.session) && (own.bindsSends() || awaitsReply(bound, sender, replyTo))) {
             return own;
@@ -177,6 +187,14 @@ public final class SessionTransaction {
         }
         work.prepareWithin(enlisted);
         isDatabaseOpen = isOpen;
+    }
+
+    /**
+     * Lets the session's {@code commit} return before the outcome is known, as {@link Transaction#commitAndBegin} does.
+     * Call it only if the database has confirmed its commit, and the session is about to receive again.
+     */
+    public void allowCommitAhead() {
+        work.allowCommitAhead();
     }
 
     /** Rolls back the session, with the blame that {@link Transaction#rollback(Throwable)} finds in the exception. */

@@ -107,9 +107,9 @@ class Work {
         // No message waits for its acknowledgment.
     }
 
-    /** Returns a message that has been received for a consumer, which has not asked for it yet. */
-    void releasePrefetched() {
-        // Only a commit prefetches.
+    /** Follows a stop or the close of a consumer. Returns a prefetched message, and awaits pending outcomes. */
+    void pauseReceiving() {
+        // Only a commit leaves either behind.
     }
 
     void close() {

@@ -10,6 +10,7 @@ import jakarta.jms.Session;
 import java.time.Duration;
 import java.util.Objects;
 import java.util.concurrent.locks.LockSupport;
+import java.util.function.BooleanSupplier;
 import java.util.stream.Stream;
 import org.springframework.core.Ordered;
 import org.springframework.jms.support.JmsUtils;
@@ -32,13 +33,17 @@ final class Delivery {
     private final Session session;
     private final SessionTransaction transaction;
     private final DatabaseTransaction database;
+    /** Tells whether the container will receive again after this message. */
+    private final BooleanSupplier goesOn;
     private Phase phase = Phase.BEFORE_LISTENER;
     /** The first exception of the commit, which Spring and Hibernate may wrap or swallow. */
     private RuntimeException failure;
 
-    Delivery(Session session, Message message, DatabaseTransaction database) throws JMSException {
+    Delivery(Session session, Message message, DatabaseTransaction database, BooleanSupplier goesOn)
+            throws JMSException {
         this.session = session;
         this.database = database;
+        this.goesOn = goesOn;
         transaction = SessionTransaction.of(message);
     }
 
@@ -138,6 +143,11 @@ final class Delivery {
         @Override
         public void afterCommit() {
             database.afterCommit();
+            // Another callback may send with any client or thread, or expect this transaction's messages to be there.
+            boolean isOnlyCallback = TransactionSynchronizationManager.getSynchronizations().size() == 1;
+            if (failure == null && isOnlyCallback && goesOn.getAsBoolean()) {
+                transaction.allowCommitAhead();
+            }
             try {
                 session.commit();
             } catch (JMSException error) {

@@ -39,7 +39,8 @@ final class WithinContainer extends ListenerContainer {
 
     @Override
     void deliver(Session session, Message message, Delivery.Listener listener) throws JMSException {
-        Delivery delivery = new Delivery(session, message, new DatabaseTransaction(manager, definition, dataSource));
+        Delivery delivery =
+            new Delivery(session, message, new DatabaseTransaction(manager, definition, dataSource), this::isRunning);
         try {
             delivery.run(resource, listener);
         } catch (Throwable error) {

@@ -2,6 +2,7 @@ package handfast.spring;
 
 import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -10,6 +11,7 @@ import handfast.Handfast;
 import handfast.JoinException;
 import handfast.Message;
 import handfast.Received;
+import handfast.SendOptions;
 import handfast.TestDatabase;
 import handfast.TestServer;
 import handfast.jms.HandfastConnectionFactory;
@@ -29,6 +31,7 @@ import java.io.IOException;
 import java.lang.reflect.Proxy;
 import java.nio.channels.SocketChannel;
 import java.nio.file.Path;
+import java.sql.Connection;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
@@ -39,6 +42,7 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.BiConsumer;
 import java.util.function.BinaryOperator;
 import java.util.function.IntConsumer;
+import java.util.stream.IntStream;
 import javax.sql.DataSource;
 import org.hibernate.FlushMode;
 import org.hibernate.Interceptor;
@@ -665,6 +669,70 @@ class ListenerTest {
         } finally {
             container.shutdown();
         }
+    }
+
+    /** Sends the numbers from 0 at once, so that the listener never waits for the next. */
+    private List<String> sendBacklog(int count) {
+        List<String> orders = IntStream.range(0, count).mapToObj(Integer::toString).toList();
+        hf.send("careless", orders.stream().map(Message::text).toList(), SendOptions.DEFAULT);
+        return orders;
+    }
+
+    @Test
+    void aListenerGoesOnForUpTo64MessagesWhileTheServerCannotConclude() throws Exception {
+        habit = (entities, session) -> { };
+        database.column("""
+            create function pause() returns trigger language plpgsql
+                as 'begin perform pg_advisory_xact_lock_shared(1); return null; end';
+            create trigger pause before update on handfast_outcome execute function pause()""");
+        List<String> orders;
+        try (Connection blocker = database.connect()) {
+            blocker.createStatement().execute("select pg_advisory_lock(1)");
+            orders = sendBacklog(70);
+            Child.eventually("the listener has gone on", () -> database.bookings().size() >= 2);
+            assertFalse(Child.within(1_000, () -> DELIVERIES.get() > 64 + 1));
+            assertEquals(0, hf.queue("shipments").messages());
+        } finally {
+            database.column("drop function pause cascade");
+        }
+        assertEquals(orders, storedAfter("careless").shipments());
+        assertEquals(orders.size(), DELIVERIES.get());
+    }
+
+    @Test
+    void aBacklogKeepsItsOrderOverFailuresAndSendsThatStayApart() throws Exception {
+        JmsTemplate apart = new JmsTemplate(new HandfastConnectionFactory(server.url()));
+        habit = (entities, session) -> {
+            switch (DELIVERIES.get()) {
+                case 3 -> throw new IOException("not yet");
+                case 6 -> apart.convertAndSend("shipments", "apart");
+                case 8 -> Internals.socket(session).shutdownInput().shutdownOutput();
+                default -> { }
+            }
+        };
+        List<String> orders = sendBacklog(8);
+        assertEquals(new Stored(orders, List.of("0", "1", "2", "3", "apart", "4", "5", "6", "7"), NOTHING),
+            storedAfter("careless"));
+    }
+
+    @Test
+    void theServerDoesNotBelieveAReportAheadAndNoLaterCommitOvertakesIt() throws Exception {
+        String queue = server.queue("undone", "stored");
+        hf.setQueue(queue, Map.of("retry", "30s"));
+        handfast.Transaction tx = hf.begin();
+        try (Connection db = database.connect()) {
+            db.setAutoCommit(false);
+            for (String end : List.of("rollback", "commit")) {
+                tx.sendWithCommit("shipments", Message.text(tx.receive(queue, Duration.ZERO).text()));
+                tx.within("shop", db.createStatement()::execute, () -> { });
+                db.createStatement().execute(end);
+                tx = tx.commitAndBegin();
+            }
+        }
+        tx.sendWithCommit("shipments", Message.text("last"));
+        tx.commit();
+        assertEquals(List.of("stored", "last"), server.texts("shipments"));
+        assertEquals(List.of("undone"), server.texts(queue));
     }
 
     @Test
