@@ -1,132 +1,147 @@
-"""Compares a worker with a PostgreSQL table queue (`SKIP LOCKED`): receive a message, insert a row, send a message.
+"""Measures the main job in a worker: take an order, insert a row, update a balance, and send the order on.
 
-Run it with `HANDFAST_PROGRAM=... PYTHONPATH=../conformance python tests/benchmark.py`. Both sides use one thread and
-the same database. They alternate in runs of about a second, and each figure is the median of these runs. The option
-`--prefetch` sets that of the handler.
+The way `tables` does the same with queue tables (`SKIP LOCKED`). `DATABASE_URL` names a PostgreSQL, which the server of
+`HANDFAST_SERVER` knows as `shop`. A first backlog warms up, and gives the size of the measured one. The last line of
+the output is the number of orders per second.
 """
 
 from __future__ import annotations
 
 import argparse
-import statistics
-import tempfile
+import contextlib
+import itertools
+import os
 import time
 import uuid
-from typing import Any, NamedTuple
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any, Callable
 
-import private_servers
 import psycopg
+from psycopg_pool import ConnectionPool
 
 import handfast
-from handfast.testing import PrivateServer
 from handfast.worker import Worker
 
-RUNS = 9
+Connection = psycopg.Connection[Any]
+
+ACCOUNTS = 10_000
 BODY = "x" * 100
-BOOK = "insert into booking select unnest(%s::text[])"
-TAKE = """delete from orders where id in (select id from orders order by id limit %s for update skip locked)
-          returning body"""
+WARM_UP_ORDERS = 500
+TABLES = f"""
+    create table booking (id bigint primary key, account int);
+    create table balance (account int primary key, amount bigint);
+    create table orders (id bigserial primary key, body text);
+    create table shipments (id bigserial primary key, body text);
+    insert into balance select n, 0 from generate_series(0, {ACCOUNTS - 1}) n"""
 
 
-class Run(NamedTuple):
-    rate: float
-    """Messages per second."""
-    cpu: float
-    """Microseconds of Python's CPU time per message."""
+class Job:
+    """One backlog, in a schema of its own."""
+
+    def __init__(self, workers: int, batch: int, orders: int) -> None:
+        self.name = f"bench_{uuid.uuid4().hex}"
+        self.workers, self.batch = workers, batch
+        self.orders = batch * max(5 * workers, orders // batch)
+        self.booked_at: list[float] = []
+        self._ids = itertools.count()
+
+    def connect(self) -> Connection:
+        return psycopg.connect(self.conninfo)
+
+    @property
+    def conninfo(self) -> str:
+        return psycopg.conninfo.make_conninfo(os.environ["DATABASE_URL"], options=f"-c search_path={self.name}")
+
+    def book(self, db: Connection, count: int) -> None:
+        for number in itertools.islice(self._ids, count):
+            db.execute("insert into booking values (%s, %s)", [number, number % ACCOUNTS])
+            db.execute("update balance set amount = amount + 1 where account = %s", [number % ACCOUNTS])
+            self.booked_at.append(time.monotonic())
+
+    def measure(self, way: str) -> float:
+        """Returns the orders per second without the first fifth, during which the workers connect."""
+        with psycopg.connect(self.conninfo, autocommit=True) as db:
+            db.execute(f"create schema {self.name}; {TABLES}")
+            try:
+                shipped = run_tables(self, db) if way == "tables" else run_worker(self, way)
+                booked = db.execute("select (select count(*) from booking), sum(amount) from balance").fetchone()
+            finally:
+                db.execute(f"drop schema {self.name} cascade")
+        assert (shipped, booked) == (self.orders, (self.orders, self.orders)), (self.orders, shipped, booked)
+        measured = self.booked_at[self.orders // 5 :]
+        return (len(measured) - 1) / (measured[-1] - measured[0])
 
 
-class Stopwatch:
-    """Runs from a point in a run's first transaction, which also connects, to the same point in its last."""
+def run_tables(job: Job, own: Connection) -> int:
+    """Returns the number of shipments."""
+    first = f"select id from orders order by id limit {job.batch} for update skip locked"
+    take = f"delete from orders where id = any(array({first})) returning body"
 
-    def __init__(self) -> None:
-        self._laps: list[tuple[float, float]] = []
+    def consume(_: int) -> None:
+        with job.connect() as db:
+            while bodies := [body for (body,) in db.execute(take).fetchall()]:
+                job.book(db, len(bodies))
+                if job.batch == 1:
+                    db.execute("insert into shipments (body) values (%s)", bodies)
+                else:
+                    db.execute("insert into shipments (body) select unnest(%s::text[])", [bodies])
+                db.commit()
 
-    def lap(self) -> None:
-        self._laps.append((time.monotonic(), time.thread_time()))
-
-    def result(self, messages: int) -> Run:
-        (began, cpu_before), (ended, cpu_after) = self._laps
-        return Run(messages / (ended - began), (cpu_after - cpu_before) / messages * 1e6)
-
-
-def table_queue(url: str, count: int, batch: int) -> Run:
-    watch = Stopwatch()
-    with psycopg.connect(url) as db:
-        for table in ("orders", "shipments"):
-            db.execute(f"drop table if exists {table}; create table {table} (id bigserial primary key, body text)")
-        db.execute("insert into orders (body) select %s from generate_series(1, %s)", [BODY, batch + count])
-        db.execute("analyze orders")
-        db.commit()
-        for done in range(0, count + 1, batch):
-            bodies = [body for (body,) in db.execute(TAKE, [batch])]
-            db.execute(BOOK, [bodies])
-            db.execute("insert into shipments (body) select unnest(%s::text[])", [bodies])
-            db.commit()
-            if done in (0, count):
-                watch.lap()
-    check_bookings(url, batch + count)
-    return watch.result(count)
+    own.execute("insert into orders (body) select %s from generate_series(1, %s)", [BODY, job.orders])
+    own.execute("analyze orders")
+    with ThreadPoolExecutor(job.workers) as threads:
+        list(threads.map(consume, range(job.workers)))
+    return own.execute("delete from shipments").rowcount
 
 
-def handfast_queue(server: PrivateServer, url: str, count: int, batch: int, prefetch: int) -> Run:
-    orders, shipments = (f"{name}-{uuid.uuid4()}" for name in ("orders", "shipments"))
-    worker, watch, done = Worker(server.url), Stopwatch(), 0
+@contextlib.contextmanager
+def database_options(job: Job, way: str) -> Iterator[dict[str, Any]]:
+    if way == "join":
+        yield {"join": {"shop": job.connect}, "prefetch": 32}
+        return
 
-    @worker.handler(orders, batch=batch, prefetch=prefetch, join={"ledger": lambda: psycopg.connect(url)})
-    def book(tx: handfast.Transaction, messages: list[handfast.Received], db: psycopg.Connection[Any]) -> None:
-        nonlocal done
-        bodies = [message.text for message in messages]
-        db.execute(BOOK, [bodies])
-        if batch == 1:
-            tx.send_with_commit(shipments, bodies[0])
+    def adapter(callback: Callable[..., None]) -> None:
+        with pool.connection() as db:
+            callback(db, db.execute)
+
+    with ConnectionPool(job.conninfo, min_size=job.workers, open=False) as pool:
+        yield {"within": {"shop": adapter}}
+
+
+def run_worker(job: Job, way: str) -> int:
+    """Returns the number of shipments."""
+    orders, shipments, worker = f"{job.name}_orders", f"{job.name}_shipments", Worker()
+
+    def handle(tx: handfast.Transaction, messages: list[handfast.Received], db: Connection) -> None:
+        job.book(db, len(messages))
+        if job.batch == 1:
+            tx.send_with_commit(shipments, messages[0].body)
         else:
-            tx.send_many(shipments, bodies)
-        if done in (0, count):
-            watch.lap()
-        if done == count:
+            tx.send_many(shipments, [each.body for each in messages])
+        if len(job.booked_at) >= job.orders:
             worker.stop()
-        done += len(bodies)
 
-    with handfast.connect(server.url) as hf:
-        hf.create_queue(orders)
-        hf.create_queue(shipments)
-        for sent in range(0, batch + count, 1_000):
-            hf.send_many(orders, [BODY] * min(1_000, batch + count - sent))
+    with handfast.connect() as hf, database_options(job, way) as options, contextlib.ExitStack() as queues:
+        for queue in (orders, shipments):
+            hf.create_queue(queue)
+            queues.callback(hf.delete_queue, queue, discard=True)
+        for sent in range(0, job.orders, 1_000):
+            hf.send_many(orders, [BODY] * min(1_000, job.orders - sent))
+        worker.handler(orders, concurrency=job.workers, batch=job.batch, **options)(handle)
         worker.run()
-    check_bookings(url, batch + count)
-    return watch.result(count)
-
-
-def check_bookings(url: str, count: int) -> None:
-    with psycopg.connect(url) as db:
-        assert db.execute("select count(*) from booking").fetchone() == (count,)
-        db.execute("truncate booking")
-
-
-def summary(runs: list[Run]) -> str:
-    rate, cpu = map(statistics.median, zip(*runs))
-    return f"{rate:,.0f}/s ({cpu:,.0f} µs of Python per message)"
+        return hf.queue(shipments).messages
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser()
-    parser.add_argument("--prefetch", type=int, default=32, help="0 turns it off; the default is 32")
-    prefetch = parser.parse_args().prefetch
-    with private_servers.postgres() as url, tempfile.TemporaryDirectory() as path, PrivateServer(path) as server:
-        with psycopg.connect(url) as db:
-            db.execute("create table booking (body text)")
-        server.add_resource("ledger", "--postgres", url)
-        for batch in (1, 100):
-            count = batch * max(10, round(table_queue(url, 30 * batch, batch).rate / batch))
-            tables: list[Run] = []
-            ours: list[Run] = []
-            until = time.monotonic() + 30
-            while len(ours) < RUNS and time.monotonic() < until:
-                tables.append(table_queue(url, count, batch))
-                ours.append(handfast_queue(server, url, count, batch, prefetch))
-            ratios = [our.rate / table.rate for our, table in zip(ours, tables)]
-            print(f"batches of {batch}: table queue {summary(tables)}, Handfast {summary(ours)}")
-            print(f"  ratio {statistics.median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f}, {len(ours)} runs)")
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("way", choices=["join", "within", "tables"])
+    parser.add_argument("workers", type=int, help="the number of threads")
+    parser.add_argument("batch", type=int, help="the number of orders in a transaction")
+    parser.add_argument("seconds", type=float)
+    given = parser.parse_args()
+    rate = Job(given.workers, given.batch, WARM_UP_ORDERS).measure(given.way)
+    print(round(Job(given.workers, given.batch, round(rate * given.seconds)).measure(given.way)))
 
 
 if __name__ == "__main__":

@@ -74,6 +74,21 @@ def test_a_right_worker_passes(tmp_path: Path, way: str) -> None:
 
 
 @NIGHTLY
+@pytest.mark.parametrize("way", ["join", "within"])
+def test_a_worker_that_reports_ahead_passes(tmp_path: Path, way: str) -> None:
+    (tmp_path / "schema.sql").write_text("create table booking (id serial, body text)")
+    (tmp_path / "orders.txt").write_text("".join(f"order {number}\n" for number in range(1_000)))
+    plan = f"""
+        programs.worker.command = "python '{TESTS}/plan_handlers.py' {way}"
+        databases.shop = {{ engine = "postgres", schema = "schema.sql" }}
+        inputs = [{{ queue = "orders", file = "orders.txt" }}]
+        results = [{{ query = "select body from booking" }}, {{ queue = "shipments" }}]
+    """
+    report = crash_test(tmp_path, plan, "--kills", os.environ.get("HANDFAST_KILLS", "50"))
+    assert report["verdict"] == "passed", report
+
+
+@NIGHTLY
 def test_the_worker_of_the_readme_passes(tmp_path: Path) -> None:
     write_shop(tmp_path)
     (tmp_path / "schema.sql").write_text("create table booking (id serial, body text)")

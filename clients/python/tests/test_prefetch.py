@@ -180,6 +180,23 @@ def test_a_follower_that_has_waited_too_long_is_received_again(
     assert seen[2].redelivered
 
 
+def test_the_consumers_share_a_limit_on_the_bytes_ahead(
+    server: Handfast, hf: handfast.Handfast, asks: Asks, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("handfast.worker._supervisor.BYTES_MAX", 50_000)
+    orders, worker, held = filled(hf, ["x" * 10_000] * 12), Worker(server.url), list[int]()
+    worker.handler(new_queue(hf), prefetch=8)(lambda tx, order: None)
+
+    @worker.handler(orders, prefetch=8)
+    def handle(tx: Transaction, order: Received) -> None:
+        tx.send(shipments, "")  # Its response follows that of the receive ahead.
+        held.append(hf.queue(orders).messages - len(hf.peek(orders)))
+
+    shipments = new_queue(hf)
+    worker.run(until_empty=True)
+    assert 1 < max(held) <= 3
+
+
 def test_a_lone_message_needs_no_further_request(
     server: Handfast, hf: handfast.Handfast, asks: Asks, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -23,7 +23,7 @@ from ._arguments import as_text
 from ._blame import HIDDEN, blame, blame_for_request, causes, is_abort, is_counted, of_batch
 from ._branch import Branch, Decision, Failure
 from ._io import run
-from ._session import WITHIN_SINCE, Server, Session
+from ._session import WITHIN_SINCE, Call, Server, Session
 from .errors import (
     COMMIT_UNDER_WAY,
     EndedByProgram,
@@ -100,6 +100,8 @@ class Ending:
         """The application has yet to end a transaction that may have an early marker, so a rollback does not wait."""
         self.is_unconfirmed = False
         """The commit was reported without waiting for the response."""
+        self.report: Call | None = None
+        """The same after `within`, where the caller has to read the response later (P157)."""
         self._has_batch = has_batch
         self._is_shared = is_shared
         self._hides_errors = hides_errors
@@ -124,8 +126,9 @@ class Ending:
 
         `is_ahead`: if the last resource is the only one, its commit is the outcome, and the report is not waited for.
         """
+        is_ahead = is_ahead and not self._remotes and all(branch.is_last for branch in self._branches)
         try:
-            await self._commit(sends, is_ahead=is_ahead and len(self._branches) == 1 and not self._remotes)
+            await self._commit(sends, is_ahead=is_ahead)
         except RolledBack as error:
             self._check_rollback(error)
             if self.outcome != COMMITTED:

@@ -101,7 +101,7 @@ class Outgoing:
 
     @property
     def size(self) -> int:
-        return sum(map(_stored_bytes, self.as_sent()))
+        return sum(map(stored_bytes, self.as_sent()))
 
     def check_support(self, session: Session, *, is_idempotent: bool = False) -> None:
         if session.version >= VERSION:
@@ -131,11 +131,11 @@ class Outgoing:
             for index, queue in enumerate(self._queues):
                 copies = self.as_sent()[index * self._per_queue :][: self._per_queue]
                 wait_ms = round(max(0, self._until - time.monotonic()) * 1000)
-                room = wire.AskRoom(queue, len(copies), sum(map(_stored_bytes, copies)), wait_ms)
+                room = wire.AskRoom(queue, len(copies), sum(map(stored_bytes, copies)), wait_ms)
                 await session.ask_either(room, wire.Done, wire.Done, is_wanted=is_wanted)
 
 
-def _stored_bytes(message: wire.NewMessage) -> int:
+def stored_bytes(message: wire.NewMessage | wire.Received) -> int:
     """The size that counts towards a quota."""
     if (properties := message.properties) is None:
         return len(message.body or b"")

@@ -8,13 +8,14 @@ from __future__ import annotations
 
 import asyncio
 import concurrent.futures
+import contextlib
 import inspect
 from collections.abc import Awaitable, Sequence
 from typing import Callable, NamedTuple
 
 from . import _wire as wire
 from ._blame import HIDDEN, blame, blame_for_request, causes, is_outage, is_timeout, sqlstate
-from ._ending import ANSWERED_WITHIN, ASKED_FOR, DatabaseOpen, Ending, known
+from ._ending import ANSWERED_WITHIN, ASKED_FOR, COMMITTED, DatabaseOpen, Ending, known
 from ._io import Blocking, Io, clean_up
 from .errors import COMMIT_UNDER_WAY, EndedByProgram, NotCommitted, Outcome, Refused, RequestError, RolledBack
 
@@ -186,8 +187,11 @@ class Following(Ending):
             raise RolledBack(f"rolled back: {text}", self._id, is_retryable=False)
         if self.is_database_open:
             self.outcome = PREPARED
-        else:
-            self._conclude(await self._report(False))
+            return
+        if is_ahead and self._session:
+            with contextlib.suppress(RequestError):
+                self.report = await self._session.start(wire.ReportOutcome(self._id, committed=True, ahead=True))
+        self._conclude(COMMITTED if self.report else await self._report(False))
 
     def _check_rollback(self, error: BaseException | None) -> None:
         super()._check_rollback(error)

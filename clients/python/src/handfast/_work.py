@@ -29,7 +29,7 @@ from ._orm import MarkedForRollback, Orm, orm_of
 from ._protection import ENCRYPTION
 from ._remote import RemoteBranch
 from ._sends import Outgoing
-from ._session import DELIVERY_SINCE, KEYS_SINCE, SELECTORS_SINCE, WITHIN_SINCE, Server, Session, Withdrawn, log
+from ._session import DELIVERY_SINCE, KEYS_SINCE, SELECTORS_SINCE, WITHIN_SINCE, Call, Server, Session, Withdrawn, log
 from ._within import OUTSIDE_ONLY, Execute, Following, run_sql
 from .errors import (
     INVALID,
@@ -127,6 +127,8 @@ class Work:
         """The joined ORMs whose own transaction has not ended."""
         self.unconfirmed_on: Session | None = None
         """The session that has carried the report of a commit ahead."""
+        self.report: Call | None = None
+        """The report of a commit ahead after `within`, whose response is the outcome."""
         self.calls: list[tuple[str, Coroutine[Any, Any, object]]] = []
         """The calls of the asyncio client, with their names. The commit is refused if one has not been started."""
         # The name by which requests belong to the transaction.
@@ -955,6 +957,7 @@ class Work:
                 self.outcome, self._outer = ending.outcome, None
                 self.is_counted = ending.is_counted
                 self.unconfirmed_on = self._session if ending.is_unconfirmed else None
+                self.report = ending.report
                 if self.id and ending.outcome.state != "committed":
                     self.known_resources.clear()  # The registration may have changed.
                 if self._session and self._fault and self._fault.is_interrupt:

@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from .. import _wire as wire
 from .._ending import ANSWERED_WITHIN, ASKED_FOR, OUTCOME_WAIT
+from .._sends import stored_bytes
 from .._session import CHAINS_SINCE, Call, Session
 from ..errors import RequestError
 from ._depth import Depth, is_stale, timeout_ahead
@@ -25,16 +26,21 @@ class Follower(NamedTuple):
     asked_at: float
     """The time of the request, which precedes the receive."""
 
+    @property
+    def size(self) -> int:
+        return sum(map(stored_bytes, self.messages))
+
 
 class Chain:
     """It keeps their session out of the pool while it has followers, or has asked for some."""
 
-    def __init__(self, handler: Handler) -> None:
+    def __init__(self, handler: Handler, bytes_max: int) -> None:
         self.depth = Depth(handler.prefetch)
         self.session: Session | None = None
         self.resource: str | None = None
         """The one last resource that the transactions may join."""
         self._handler = handler
+        self._bytes_max = bytes_max
         self._followers: deque[Follower] = deque()
         self._refill: Call | None = None
         self._asked_at = 0.0
@@ -47,13 +53,16 @@ class Chain:
         self._current = current
         if not count or session.version < CHAINS_SINCE:
             return
+        if (room := self._bytes_max - sum(each.size for each in self._followers)) <= 0:
+            return
         self.session, session.give_back = session, lambda: None
         after = self._followers[-1].id if self._followers else current
         begin = wire.Begin(round(timeout_ahead(self._handler.timeout) * 1000), after)
         size = min(self._handler.batch or 1, session.server.batch_limits.of(queue))
+        ask = wire.ReceiveMany(queue=queue, begin=begin, max=size, transactions=count, bytes_max=room)
         self._asked_at = time.monotonic()
         with contextlib.suppress(RequestError):  # The current transaction meets the lost connection too.
-            self._refill = await session.start(wire.ReceiveMany(queue=queue, begin=begin, max=size, transactions=count))
+            self._refill = await session.start(ask)
 
     async def has_follower(self) -> bool:
         """Whether a follower is at hand. It does not wait for the server."""

@@ -29,7 +29,9 @@ from ..messages import Received
 from . import _django, _peewee
 from ._adapter import AdapterCall
 from ._chain import Chain
+from ._depth import BYTES_MAX
 from ._handler import Handler, Reject
+from ._reports import Reports
 from ._work import HandlerWork
 
 log = logging.getLogger("handfast.worker")
@@ -59,6 +61,8 @@ class Shared:
     error: BaseException | None = None
     last_end: object = field(default_factory=object)
     """Replaced whenever a transaction with messages ends, which may have made other messages available."""
+    bytes_ahead: int = BYTES_MAX
+    """Each consumer's share of the messages that the worker may receive ahead."""
     unchained: set[Handler] = field(default_factory=set)
     """The handlers that have done something which rules out `prefetch`."""
     warned: set[Handler] = field(default_factory=set)
@@ -79,11 +83,12 @@ class Consumer(ABC):
         self._connections: dict[str, Any] = {}
         self._own: dict[str, OwnConnection] = {}
         self._resources: dict[str, Resource] = {}
-        self._chain = Chain(handler)
+        self._chain = Chain(handler, shared.bytes_ahead)
+        self._reports = Reports(server)
         self._started_at = 0.0
         self._span = tracing.OFF
         self._is_given_up = False
-        # The last transaction, while the server may lack its outcome: it has committed ahead, or has used `within`.
+        # The last transaction, while the server may lack its outcome: it has joined and committed ahead.
         self._unconfirmed: Work | None = None
 
     @property
@@ -141,6 +146,7 @@ class Consumer(ABC):
                 self._shared.error = self._shared.error or error
         finally:
             await self._chain.end()
+            await self._reports.close()
             await self._disconnect()
             if self._shared.is_stopping:
                 self._server.close()  # A thread that has hung may outlive its worker.
@@ -151,7 +157,8 @@ class Consumer(ABC):
 
     async def _attempt(self) -> Exception | None:
         """Runs one transaction. Returns its failure if that counted against no message, and so would recur at once."""
-        work = self.work = HandlerWork(self._server, self.handler.timeout, self._take_session, self._chain)
+        take_session = self._reports.take_session if self.handler.within else self._take_session
+        work = self.work = HandlerWork(self._server, self.handler.timeout, take_session, self._chain)
         self.messages = []
         # With `until_empty`, the sent messages must be visible before the other consumers look for them.
         work.commits_ahead = not self._shared.until_empty
@@ -182,7 +189,9 @@ class Consumer(ABC):
             return None
         finally:
             state = work.outcome.state if work.outcome else None
-            if work.unconfirmed_on or (self.handler.within and work.id and state == "undecided"):
+            if self.handler.within:
+                self._reports.note_end(work, self.subject)
+            elif work.unconfirmed_on:
                 self._unconfirmed = work
             await self._adjust_chain(work)
             if self.messages:
@@ -251,6 +260,7 @@ class Consumer(ABC):
             if handler.within:
                 [(name, adapter)] = handler.within.items()
                 await AdapterCall(name, functools.partial(self._call, tx)).run(adapter, tx, self._result)
+                work.trusts_adapter = self._reports.may_go_ahead
             else:
                 await self._call(tx, *map(self._connections.get, handler.join))
         except Exception as error:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 PREFETCH_MAX = 64
+# The size of the messages that all consumers of a worker hold ahead.
+BYTES_MAX = 32 << 20
 # The transactions that are received ahead cover at most so many seconds of work.
 WORK_MAX = 0.05
 # A transaction is not started so many seconds after its receive, because the server may be about to recall it.

@@ -13,6 +13,7 @@ from .._io import Asyncio, Blocking
 from .._session import Server
 from ..errors import HandfastError
 from ._consumer import POLL, Consumer, Shared, TaskConsumer, ThreadConsumer, log
+from ._depth import BYTES_MAX
 from ._handler import CONCURRENCY_MAX, Handler
 
 # Python cannot end a thread. With more than so many that hang, the worker exits so that it can be restarted.
@@ -27,6 +28,7 @@ class Supervisor:
         self._handlers = handlers
         self._blocking, self._asyncio = Server(url, Blocking()), Server(url, Asyncio())
         self._shared = shared
+        shared.bytes_ahead = BYTES_MAX // max(1, sum(each.concurrency for each in handlers if each.prefetch))
         self._consumers: list[Consumer] = []
         self._hanging: list[Consumer] = []
         self._cut_off: weakref.WeakSet[Branch] = weakref.WeakSet()

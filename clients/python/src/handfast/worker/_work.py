@@ -6,6 +6,7 @@ from collections.abc import Awaitable
 from typing import Callable
 
 from .. import _wire as wire
+from .._anchors import MYSQL, POSTGRES
 from .._branch import Joining
 from .._ending import Ending
 from .._session import Server, Session
@@ -24,6 +25,8 @@ class HandlerWork(Work):
         super().__init__(server, timeout, take_session)
         self.obstacle = ""
         """What the handler has done that rules out `prefetch`."""
+        self.trusts_adapter = False
+        """The adapter has returned, and that may stand for its database's commit (P157)."""
         self._chain = chain
         self._is_committed_by_handler = False
 
@@ -92,4 +95,7 @@ class HandlerWork(Work):
             # The first follower would be blamed for a timeout or a crash in the rest of the handler.
             self.obstacle = self.obstacle or "calls commit()"
             await self._chain.roll_back_followers()
+        if self._within:
+            # At SQLite, and perhaps over ODBC, the server's statement would wait for the next transaction's write lock.
+            self.commits_ahead &= self.trusts_adapter and self._enlisted.resource.kind in (POSTGRES, MYSQL)
         await super()._commit(ending)
