@@ -14,13 +14,14 @@ switch (args)
     case ["messaging-crash-worker" or "enlisting-crash-worker"]:
         Handfast.Messaging.Tests.ScopeWorker.Run(enlists: args[0] == "enlisting-crash-worker");
         return 0;
-    case ["benchmark", var resource, var database]:
-        await Benchmark.RunAsync(resource, database);
+    case ["benchmark", ("join" or "within" or "tables") and var way, var workers, var batch, var seconds]:
+        await Benchmark.RunAsync(way, workers, batch, seconds);
         return 0;
     case ["blocking", var queue]:
         BlockingTests.WorkWithoutThreadPool(queue);
         return 0;
     default:
-        Console.Error.WriteLine("usage: test [FILTER]... | driver | crash-worker | benchmark RESOURCE DATABASE-URL");
+        Console.Error.WriteLine(
+            "usage: test [FILTER]... | driver | crash-worker | benchmark join|within|tables WORKERS BATCH SECONDS");
         return 2;
 }

@@ -49,6 +49,58 @@ internal static class WorkerDatabaseTests
     }
 
     [Test]
+    private static async Task AWorkerThatReportsAheadKeepsTheOrderAcrossALostSession()
+    {
+        foreach (var (database, isAhead) in new[] { (Joined, true), (Adapted, TestDatabase.Postgres is not null) })
+        {
+            string[] bodies = ["a", "b", "c", "d", "e", "f"];
+            var (orders, shipments, works) = (Server.NewQueue(bodies), Server.NewQueue(), new List<Work>());
+            using var stop = new CancellationTokenSource(Assert.Patience);
+            await WorkerTests.QuietWorker().Handle(orders, database, async (tx, order, db, token) =>
+            {
+                works.Add(tx.Work);
+                await BookAsync(db, order);
+                await tx.SendWithCommitAsync(shipments, new(order.Text), token);
+                if (works.Count == 3)
+                {
+                    (await tx.Work.EnterAsync(token)).Dispose();
+                }
+                else if (works.Count > bodies.Length)
+                {
+                    stop.Cancel();
+                }
+            }).RunAsync(stop.Token);
+            // The message of the lost session may return behind the others.
+            var shipped = await Server.TextsAsync(shipments);
+            Assert.Equal(["a", "b", "d", "e", "f"], shipped.Where(each => each != "c").ToArray());
+            Assert.Equal(bodies, shipped.Order().ToArray());
+            Assert.Equal(bodies, TakeRows(orders));
+            Assert.Equal(
+                [false, isAhead, false, false, isAhead, isAhead, isAhead],
+                works.Select(each => each.Report is not null).ToArray());
+        }
+    }
+
+    [Test]
+    private static async Task ARollbackThatAnAdapterHidesIsLoggedAndRetried()
+    {
+        var (orders, calls) = (Server.NewQueue("a", "b", "c"), 0);
+        var database = HandlerDatabase.Within<DbTransaction>(Database.Name, async run =>
+        {
+            await using var connection = Database.Open();
+            await using var work = await connection.BeginTransactionAsync();
+            await run(work, sql => work.ExecuteAsync(sql));
+            await (++calls == 2 ? work.RollbackAsync() : work.CommitAsync());
+        });
+        await using var running = new RunningWorker(worker =>
+            worker.Handle(orders, database, (_, order, db, _) => BookAsync(db, order)));
+        await running.LogsAsync("Warning", TestDatabase.Postgres is null ? "rolled back" : "has not committed");
+        await Assert.EventuallyAsync(async () =>
+            await Server.Client.GetQueueAsync(orders) is { Messages: 0, Scheduled: 0 });
+        Assert.Equal(["a", "b", "c"], TakeRows(orders));
+    }
+
+    [Test]
     private static async Task AConnectionIsKeptUntilAFailure()
     {
         var (orders, created) = (Server.NewQueue("a", "b", "rejected", "c"), 0);

@@ -8,7 +8,7 @@ internal sealed class Drain(HandfastWorker worker, TestApi api) : IDisposable
     private const int DeliveriesMax = 100;
     private const int PollMs = 20;
 
-    private readonly List<Consumer> consumers = worker.Handlers.ConvertAll(each => new Consumer(worker.Client, each));
+    private readonly List<Consumer> consumers = worker.Handlers.ConvertAll(each => new Consumer(worker, each));
 
     public async Task RunAsync(long timeoutMs)
     {

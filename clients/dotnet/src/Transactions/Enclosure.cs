@@ -31,6 +31,15 @@ internal sealed class Enclosure(string resource, Enlisted enlisted)
     /// <summary>Whether the closing statements have run, so that the framework may commit.</summary>
     public bool IsClosed { get; set; }
 
+    /// <summary>Whether a worker's adapter has returned, and so has confirmed the database's commit.</summary>
+    public bool HasAdapterReturned { get; set; }
+
+    /// <summary>
+    /// Whether the worker may go on before the server's check (P157). At SQLite, and perhaps over ODBC, the server's
+    /// statement would wait for the next transaction's write lock.
+    /// </summary>
+    public bool AllowsReportAhead => HasAdapterReturned && (IsMysql || enlisted.Kind == "postgres-marker");
+
     /// <summary>The blame that the prepare has found. It holds whatever error the program reports later.</summary>
     public Verdict? Verdict { get; set; }
 

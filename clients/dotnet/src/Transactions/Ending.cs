@@ -59,6 +59,12 @@ internal sealed class Ending(
     /// <summary>Whether these steps wait for no outcome, because the database's transaction is still open.</summary>
     public bool IsAhead { get; set; }
 
+    /// <inheritdoc cref="Work.MayReportAhead"/>
+    public bool MayReportAhead { get; set; }
+
+    /// <inheritdoc cref="Work.Report"/>
+    public Call? Report { get; private set; }
+
     private Session Session => taken!;
 
     private bool HasEarlyMarker => enclosure is not null || databases.Exists(each => each.HasEarlyMarker);
@@ -254,11 +260,35 @@ internal sealed class Ending(
     /// <summary>Unless the database's commit is certain, the coordinator reads the marker row (P12).</summary>
     private async Task<Outcome> ReportAsync(bool isCertain)
     {
+        if ((enclosure?.AllowsReportAhead ?? isCertain) && await TryReportAheadAsync().ConfigureAwait(false))
+        {
+            return Outcome.Committed;
+        }
         var until = Clock.Now + Session.Patience;
         var report = new Proto().Text(Wire.ReportOutcome.Gtrid, id).Flag(Wire.ReportOutcome.Committed, isCertain);
         // A report over another session decides nothing (P11). The coordinator asks the database itself.
         var answer = await Session.AskOrCloseAsync(Ask.ReportOutcome, report).ConfigureAwait(false);
         return await SettledAsync(answer is null ? Outcome.Undecided : Outcome.Of(answer), until).ConfigureAwait(false);
+    }
+
+    /// <summary>Other branches commit after the report, so the next transaction could miss their work.</summary>
+    private async Task<bool> TryReportAheadAsync()
+    {
+        if (!MayReportAhead || isShared || remotes.Count > 0 || databases.Exists(each => !each.IsLast))
+        {
+            return false;
+        }
+        try
+        {
+            var report = new Proto().Text(Wire.ReportOutcome.Gtrid, id)
+                .Flag(Wire.ReportOutcome.Committed, true).Flag(Wire.ReportOutcome.Ahead, true);
+            Report = await Session.StartAsync(Ask.ReportOutcome, report).ConfigureAwait(false);
+            return true;
+        }
+        catch (RequestException)
+        {
+            return false;
+        }
     }
 
     private NotCommittedException NotCommitted(Outcome told, Exception? error) => told switch

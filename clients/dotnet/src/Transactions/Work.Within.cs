@@ -16,6 +16,8 @@ internal sealed partial class Work
 
     private string EndedEarly => $"the transaction at {enclosure!.Resource} has ended before Handfast could prepare";
 
+    public void NoteAdapterReturned() => enclosure!.HasAdapterReturned = true;
+
     public async Task<T> WithinAsync<T>(
         string resource, Func<string, Task> execute, Func<Task<T>> body, CancellationToken token, Anchor? anchor = null)
     {

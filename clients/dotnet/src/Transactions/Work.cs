@@ -79,6 +79,12 @@ internal sealed partial class Work(
     /// <summary>Whether a worker runs it. No shutdown cancels that, so a cancellation counts against it.</summary>
     public bool IsOfWorker { get; set; }
 
+    /// <summary>Whether the commit may return once its only database has committed.</summary>
+    public bool MayReportAhead { get; set; }
+
+    /// <summary>The report of such a commit. The caller has to keep the session, and to read the response.</summary>
+    public Call? Report { get; private set; }
+
     /// <summary>Whether it has a database transaction that its timeout does not end.</summary>
     public bool KeepsLocks => enclosure is not null || databases.Exists(each => each is SqliteBranch);
 
@@ -300,6 +306,7 @@ internal sealed partial class Work(
                 throw RolledBack("rolled back");
             }
             WarnIfUnjoined();
+            steps.MayReportAhead = MayReportAhead;
             await (finishes ? steps.FinishAsync(dependent) : steps.CommitAsync(lastSends)).ConfigureAwait(false);
         }
     }
@@ -492,7 +499,7 @@ internal sealed partial class Work(
         }
         finally
         {
-            (Outcome, Reported) = (steps.Result, steps.Reported);
+            (Outcome, Reported, Report) = (steps.Result, steps.Reported, steps.Report);
             if (session is not null)
             {
                 steps.Release();

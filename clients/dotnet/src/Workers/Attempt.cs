@@ -42,15 +42,18 @@ internal sealed record Attempt(AttemptResult Result, IReadOnlyList<ReceivedMessa
         return new(result, messages, error);
     }
 
+    /// <summary>Names the messages in the log.</summary>
+    public string Subject(string queue) => Messages.Count switch
+    {
+        0 => queue,
+        1 => Messages[0].ToString(),
+        _ => $"a batch of {Messages.Count} messages of {queue}",
+    };
+
     /// <summary>Returns the line for the log, unless the attempt went well.</summary>
     public string? Describe(string queue)
     {
-        var subject = Messages.Count switch
-        {
-            0 => queue,
-            1 => Messages[0].ToString(),
-            _ => $"a batch of {Messages.Count} messages of {queue}",
-        };
+        var subject = Subject(queue);
         var reason = Error?.Message ?? "the handler has rolled back";
         return Result switch
         {

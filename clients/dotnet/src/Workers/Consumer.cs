@@ -1,19 +1,23 @@
+using System.Diagnostics;
+
 namespace Handfast;
 
 /// <summary>Runs one transaction of a handler at a time: it receives, calls the handler, and commits.</summary>
-internal sealed class Consumer(HandfastClient client, Handler handler) : IDisposable
+internal sealed class Consumer(HandfastWorker worker, Handler handler) : IDisposable
 {
     /// <summary>The time that a handler has to react to the cancellation of its token.</summary>
     private static readonly TimeSpan Grace = TimeSpan.FromSeconds(1);
 
-    private Connections connections = new();
+    private readonly Reports reports = new(worker.Client.Server, text => worker.Log(TraceLevel.Warning, text, null));
 
-    /// <summary>The ID of the last transaction, until its outcome is known. The next must not overtake it.</summary>
-    private string? undecided;
+    private Connections connections = new();
 
     private volatile bool hasMessages;
 
     public Handler Handler => handler;
+
+    /// <summary>Whether an attempt may end with the database's commit, before its sends are visible.</summary>
+    public bool ReportsAhead { get; init; }
 
     /// <summary>Whether the latest receive has returned messages.</summary>
     public bool HasMessages => hasMessages;
@@ -23,14 +27,14 @@ internal sealed class Consumer(HandfastClient client, Handler handler) : IDispos
     /// <summary>Throws only if the client is disposed. <paramref name="stop"/> ends no running handler.</summary>
     public async Task<Attempt> AttemptAsync(long waitMs, CancellationToken stop)
     {
-        var work = new Work(client.Server, handler.Options.Timeout) { IsOfWorker = true };
+        var work = new Work(worker.Client.Server, handler.Options.Timeout, reports.TakeSessionAsync, _ => { })
+        {
+            IsOfWorker = true,
+        };
         var span = TraceSpan.Process(work);
         var attempt = await TransactAsync(work, waitMs, stop).ConfigureAwait(false);
         span?.End(attempt.Error);
-        if (work is { Outcome.State: OutcomeState.Undecided } or { Outcome: null, IsPrepared: true })
-        {
-            undecided = work.Id;
-        }
+        reports.NoteEnd(work, attempt, handler.Queue);
         if (attempt.Error is not null)
         {
             // The handler or an outage may have left a connection in any state.
@@ -39,7 +43,14 @@ internal sealed class Consumer(HandfastClient client, Handler handler) : IDispos
         return attempt;
     }
 
-    public void Dispose() => connections.Close();
+    /// <inheritdoc cref="Reports.FinishAsync"/>
+    public Task FinishAsync() => reports.FinishAsync();
+
+    public void Dispose()
+    {
+        reports.Release();
+        connections.Close();
+    }
 
     private static async Task<bool> EndsWithinAsync(Task task, TimeSpan limit)
     {
@@ -67,7 +78,7 @@ internal sealed class Consumer(HandfastClient client, Handler handler) : IDispos
         IReadOnlyList<ReceivedMessage> messages = [];
         try
         {
-            await AwaitLastOutcomeAsync(stop).ConfigureAwait(false);
+            await reports.CollectAsync(stop).ConfigureAwait(false);
             // Connecting comes first, so that an unreachable database locks no message.
             await connections.OpenAsync(handler.Joined, stop).ConfigureAwait(false);
             messages = await work.AsReceiver()
@@ -81,6 +92,7 @@ internal sealed class Consumer(HandfastClient client, Handler handler) : IDispos
             // The handler may have ended the transaction itself.
             if (work.Outcome is null)
             {
+                work.MayReportAhead = ReportsAhead && reports.MayGoAhead;
                 await work.CommitAsync(finishes: false, CancellationToken.None).ConfigureAwait(false);
             }
             return Attempt.Of(work, messages, null);
@@ -90,16 +102,6 @@ internal sealed class Consumer(HandfastClient client, Handler handler) : IDispos
             var failure = await FailureOfAsync(work.AbandonAsync(error)).ConfigureAwait(false);
             return Attempt.Of(work, messages, failure ?? error);
         }
-    }
-
-    private async Task AwaitLastOutcomeAsync(CancellationToken stop)
-    {
-        if (undecided is not null && await client.GetOutcomeAsync(undecided, stop).ConfigureAwait(false)
-            is { State: OutcomeState.Undecided, Reason: var reason })
-        {
-            throw new OutcomeUnknownException(undecided, client.Server, reason, null);
-        }
-        undecided = null;
     }
 
     /// <summary>Returns null when the handler has returned, and a failed attempt if it hangs.</summary>
@@ -129,7 +131,7 @@ internal sealed class Consumer(HandfastClient client, Handler handler) : IDispos
         return new(AttemptResult.Failed, messages, new TimeoutException(TimedOut))
         {
             KeepsLocks = work.KeepsLocks,
-            Hanging = CleanUpAfterAsync(running, work, used),
+            Hanging = CleanUpAfterAsync(running, work, used, reports.Detach()),
         };
     }
 
@@ -137,10 +139,11 @@ internal sealed class Consumer(HandfastClient client, Handler handler) : IDispos
     /// Rolls back once a handler that hangs has returned. Drivers are not thread-safe, and after an earlier rollback
     /// each further statement would commit by itself. Meanwhile the database ends a joined session that is idle.
     /// </summary>
-    private async Task CleanUpAfterAsync(Task running, Work work, Connections used)
+    private async Task CleanUpAfterAsync(Task running, Work work, Connections used, Session? session)
     {
         await FailureOfAsync(running).ConfigureAwait(false);
         await FailureOfAsync(work.AbandonAsync(new TimeoutException(TimedOut))).ConfigureAwait(false);
+        session?.Server.Keep(session);
         used.Close();
     }
 }

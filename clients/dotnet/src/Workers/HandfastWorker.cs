@@ -112,7 +112,7 @@ public sealed class HandfastWorker(HandfastClient client)
     private async Task SuperviseAsync(bool untilEmpty, CancellationToken token)
     {
         var consumers = Handlers.SelectMany(each => Enumerable.Repeat(each, each.Options.Concurrency))
-            .Select(each => new Consumer(Client, each)).ToList();
+            .Select(each => new Consumer(this, each) { ReportsAhead = !untilEmpty }).ToList();
         if (Interlocked.Exchange(ref isRunning, 1) != 0)
         {
             throw new InvalidOperationException("the worker is running already");

@@ -101,6 +101,7 @@ public static class HandlerDatabase
         }
         // The adapter may have swallowed the handler's exception.
         await within.ConfigureAwait(false);
+        delivery.Transaction.Work.NoteAdapterReturned();
 
         async Task HandleAsync(T database, Func<Task>? flush)
         {

@@ -46,6 +46,7 @@ internal sealed class Supervisor(
         finally
         {
             stop.Cancel();
+            await consumer.FinishAsync().ConfigureAwait(false);
             consumer.Dispose();
         }
     })));
