@@ -33,6 +33,8 @@ public final class SessionTransaction {
     /** Set by the prepare. */
     private BooleanSupplier isDatabaseOpen;
     private boolean sendsAtOnce;
+    /** Such a send may be in another session, which commits right after this one. */
+    private boolean hasSentApart;
     private Consumer<Throwable> observer;
 
     private SessionTransaction(JmsSession session, LocalWork work, Destination requester) {
@@ -107,6 +109,7 @@ public final class SessionTransaction {
         if (bound != null && chosen != bound.work && chosen != bound.late) {
             // This send must not overtake those of the listener's earlier messages.
             bound.work.awaitOutcomes();
+            bound.hasSentApart = true;
         }
         return chosen;
     }
@@ -194,7 +197,9 @@ public final class SessionTransaction {
      * Call it only if the database has confirmed its commit, and the session is about to receive again.
      */
     public void allowCommitAhead() {
-        work.allowCommitAhead();
+        if (!hasSentApart) {
+            work.allowCommitAhead();
+        }
     }
 
     /** Rolls back the session, with the blame that {@link Transaction#rollback(Throwable)} finds in the exception. */

@@ -14,6 +14,7 @@ import java.util.function.BooleanSupplier;
 import java.util.stream.Stream;
 import org.springframework.core.Ordered;
 import org.springframework.jms.support.JmsUtils;
+import org.springframework.transaction.support.ResourceHolderSynchronization;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
@@ -143,8 +144,10 @@ final class Delivery {
         @Override
         public void afterCommit() {
             database.afterCommit();
-            // Another callback may send with any client or thread, or expect this transaction's messages to be there.
-            boolean isOnlyCallback = TransactionSynchronizationManager.getSynchronizations().size() == 1;
+            // A program's callback may send with any client or thread, or expect this transaction's messages to be
+            // there. Those of Spring only end a resource, such as the session of a JmsTemplate.
+            boolean isOnlyCallback = TransactionSynchronizationManager.getSynchronizations().stream()
+                .allMatch(each -> each == this || each instanceof ResourceHolderSynchronization);
             if (failure == null && isOnlyCallback && goesOn.getAsBoolean()) {
                 transaction.allowCommitAhead();
             }

@@ -680,7 +680,10 @@ class ListenerTest {
 
     @Test
     void aListenerGoesOnForUpTo64MessagesWhileTheServerCannotConclude() throws Exception {
-        habit = (entities, session) -> { };
+        // As in Spring Boot, the template has a session of its own, for which it registers a callback.
+        CachingConnectionFactory wrapper = new CachingConnectionFactory(context.getBean(ConnectionFactory.class));
+        String notices = server.queue();
+        habit = (entities, session) -> new JmsTemplate(wrapper).convertAndSend(notices, "booked");
         database.column("""
             create function pause() returns trigger language plpgsql
                 as 'begin perform pg_advisory_xact_lock_shared(1); return null; end';
@@ -697,6 +700,7 @@ class ListenerTest {
         }
         assertEquals(orders, storedAfter("careless").shipments());
         assertEquals(orders.size(), DELIVERIES.get());
+        wrapper.destroy();
     }
 
     @Test
