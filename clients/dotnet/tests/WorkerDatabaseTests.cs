@@ -56,9 +56,12 @@ internal static class WorkerDatabaseTests
             string[] bodies = ["a", "b", "c", "d", "e", "f"];
             var (orders, shipments, works) = (Server.NewQueue(bodies), Server.NewQueue(), new List<Work>());
             using var stop = new CancellationTokenSource(Assert.Patience);
-            await WorkerTests.QuietWorker().Handle(orders, database, async (tx, order, db, token) =>
+            var worker = WorkerTests.QuietWorker();
+            await worker.Handle(orders, database, async (tx, order, db, token) =>
             {
                 works.Add(tx.Work);
+                // Only the last message counts as a lone one, however slow the host is.
+                worker.LoneAfterMs = works.Count < bodies.Length ? long.MaxValue : -1;
                 await BookAsync(db, order);
                 await tx.SendWithCommitAsync(shipments, new(order.Text), token);
                 if (works.Count == 3)
@@ -76,7 +79,7 @@ internal static class WorkerDatabaseTests
             Assert.Equal(bodies, shipped.Order().ToArray());
             Assert.Equal(bodies, TakeRows(orders));
             Assert.Equal(
-                [false, isAhead, false, false, isAhead, isAhead, isAhead],
+                [false, isAhead, false, false, isAhead, isAhead, false],
                 works.Select(each => each.Report is not null).ToArray());
         }
     }
@@ -93,7 +96,7 @@ internal static class WorkerDatabaseTests
             await (++calls == 2 ? work.RollbackAsync() : work.CommitAsync());
         });
         await using var running = new RunningWorker(worker =>
-            worker.Handle(orders, database, (_, order, db, _) => BookAsync(db, order)));
+            worker.Handle(orders, database, (_, order, db, _) => BookAsync(db, order)).LoneAfterMs = long.MaxValue);
         await running.LogsAsync("Warning", TestDatabase.Postgres is null ? "rolled back" : "has not committed");
         await Assert.EventuallyAsync(async () =>
             await Server.Client.GetQueueAsync(orders) is { Messages: 0, Scheduled: 0 });

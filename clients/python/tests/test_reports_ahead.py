@@ -25,10 +25,11 @@ BODIES = list("abcdef")
 
 @pytest.fixture
 def asks(monkeypatch: pytest.MonkeyPatch) -> Asks:
-    """Also lets the worker stop sooner."""
+    """Also lets the worker stop sooner, and keeps a slow machine from taking a message for a lone one."""
     start = mock.create_autospec(Session.start, side_effect=Session.start)
     monkeypatch.setattr(Session, "start", start)
     monkeypatch.setattr("handfast.worker.WAIT", 0.1)
+    monkeypatch.setattr("handfast.worker._depth.WORK_MAX", 600)
     return Asks(start)
 
 
@@ -102,7 +103,7 @@ def test_a_rollback_that_the_adapter_hides_is_logged_and_retried_in_strict_order
     assert caplog.text.count(f"from {orders} has not committed") == 1
 
 
-def test_a_consumer_waits_at_its_limit_and_with_a_token(
+def test_a_consumer_waits_at_its_limit_and_with_a_token_or_a_lone_message(
     server: Handfast, hf: handfast.Handfast, databases: Databases, asks: Asks, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("handfast.worker._reports.UNANSWERED_MAX", 1)
@@ -115,7 +116,9 @@ def test_a_consumer_waits_at_its_limit_and_with_a_token(
             if order.text == "d":
                 with hf.join_transaction(tx.export()):
                     pass
+            elif order.text == "e":
+                monkeypatch.setattr("handfast.worker._depth.WORK_MAX", 0)
 
         drain(hf, worker, orders)
     assert left == [6, 5, 4, 3, 2, 1]
-    assert were_ahead(asks) == [False, True, True, False, True, True]
+    assert were_ahead(asks) == [False, True, True, False, True, False]

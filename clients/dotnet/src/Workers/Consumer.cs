@@ -81,9 +81,11 @@ internal sealed class Consumer(HandfastWorker worker, Handler handler) : IDispos
             await reports.CollectAsync(stop).ConfigureAwait(false);
             // Connecting comes first, so that an unreachable database locks no message.
             await connections.OpenAsync(handler.Joined, stop).ConfigureAwait(false);
+            var began = Clock.Now;
             messages = await work.AsReceiver()
                 .ReceiveAsync(null, handler.Queue, handler.Batch, waitMs, null, handler.Options.Selector, stop)
                 .ConfigureAwait(false);
+            var isLone = Clock.Now - began > worker.LoneAfterMs;
             hasMessages = messages.Count > 0;
             if (hasMessages && await CallAsync(work, messages).ConfigureAwait(false) is { } givenUp)
             {
@@ -92,7 +94,7 @@ internal sealed class Consumer(HandfastWorker worker, Handler handler) : IDispos
             // The handler may have ended the transaction itself.
             if (work.Outcome is null)
             {
-                work.MayReportAhead = ReportsAhead && reports.MayGoAhead;
+                work.MayReportAhead = ReportsAhead && reports.MayGoAhead && !isLone;
                 await work.CommitAsync(finishes: false, CancellationToken.None).ConfigureAwait(false);
             }
             return Attempt.Of(work, messages, null);

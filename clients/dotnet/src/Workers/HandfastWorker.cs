@@ -25,6 +25,12 @@ public sealed class HandfastWorker(HandfastClient client)
 
     internal HandfastClient Client { get; } = Check.NotNull(client, nameof(client));
 
+    /// <summary>
+    /// A message that a receive has awaited for longer has no backlog behind it, so a report ahead would only delay its
+    /// sends.
+    /// </summary>
+    internal long LoneAfterMs { get; set; } = 50;
+
     internal List<Handler> Handlers => handlers.Count > 0
         ? handlers
         : throw new InvalidOperationException("the worker has no handler; register one with Handle");

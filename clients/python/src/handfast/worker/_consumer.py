@@ -240,7 +240,9 @@ class Consumer(ABC):
                 handler.queue, handler.batch or 1, wait, None, selector=handler.selector
             )
         self._unconfirmed = None
-        self._chain.depth.note_wait(time.monotonic() - began)
+        waited = time.monotonic() - began
+        self._chain.depth.note_wait(waited)
+        self._reports.note_wait(waited)
         return messages
 
     async def _process(self, work: HandlerWork, tx: Transaction | AsyncTransaction) -> None:

@@ -25,8 +25,7 @@ class Depth:
         self._depth = min(self._most, 2 * self._depth or 1, int(WORK_MAX / max(self._seconds, 1e-6)))
 
     def note_wait(self, seconds: float) -> None:
-        """A message that a receive has had to wait for has no backlog behind it."""
-        if seconds > WORK_MAX:
+        if is_lone(seconds):
             self.reset()
 
     def reset(self) -> None:
@@ -35,6 +34,11 @@ class Depth:
     def refill(self, held: int) -> int:
         """The number of transactions to ask for. It is 0 until half of the depth is used up."""
         return self._depth - held if held <= self._depth // 2 else 0
+
+
+def is_lone(waited: float) -> bool:
+    """A message that a receive has had to wait for has no backlog behind it."""
+    return waited > WORK_MAX
 
 
 def is_stale(age: float) -> bool:

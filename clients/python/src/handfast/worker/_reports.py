@@ -15,6 +15,7 @@ from .._ending import ASKED_FOR, COMMITTED, ask_outcome, known
 from .._session import Call, Server, Session
 from .._work import Work
 from ..errors import HandfastError, Outcome, RequestError
+from ._depth import is_lone
 
 log = logging.getLogger("handfast.worker")
 
@@ -37,6 +38,10 @@ class Reports:
         self._server = server
         self._session: Session | None = None
         self._pending: deque[Pending] = deque()
+
+    def note_wait(self, seconds: float) -> None:
+        """A report ahead would only delay the sends of a lone message."""
+        self.may_go_ahead &= not is_lone(seconds)
 
     def note_end(self, work: Work, subject: str) -> None:
         self.may_go_ahead = work.id is not None and work.outcome == COMMITTED
