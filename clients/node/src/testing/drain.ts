@@ -64,6 +64,7 @@ export class Drain {
     let hasDelivered = false;
     for (const consumer of this.consumers) {
       const { messages, end, error } = await consumer.attempt(0);
+      await consumer.settle();
       if (end === "failed") {
         throw error;
       }

@@ -38,6 +38,9 @@ const LEAVE_IT =
   "or use within for a framework that ends transactions itself";
 const STILL_OPEN = "the database's transaction is still open; end it before the transaction of Handfast";
 
+/** Reports the commit of a database, and takes over the wait for the outcome. */
+export type ReportAhead = (session: Session, gtrid: string) => Promise<void>;
+
 /** A transaction that has begun. Only a report on its original session decides it (P11). */
 export interface Parts {
   server: Server;
@@ -52,6 +55,7 @@ export interface Parts {
   isShared: boolean;
   /** The server must not get the text of a database's error (S24). */
   hidesText: boolean;
+  reportAhead: ReportAhead | undefined;
 }
 
 /** Ends one transaction. */
@@ -251,7 +255,13 @@ export class Ending {
   }
 
   async #report(committed: boolean): Promise<Outcome> {
-    const { session, id: gtrid } = this.parts;
+    const { session, id: gtrid, branches, remotes, within, isShared, reportAhead } = this.parts;
+    // Any other party keeps its locks until the outcome, and the next transaction could wait for them.
+    const isAlone = branches.length === (within ? 0 : 1) && remotes.length === 0 && !isShared;
+    if (reportAhead && isAlone && (committed || within)) {
+      await reportAhead(session, gtrid);
+      return { state: "committed", reason: "" };
+    }
     const until = now() + PATIENCE;
     const report = session.ask({ reportOutcome: { gtrid, committed } }, "outcome", PATIENCE);
     return this.#decided(await report.catch(ignoreRequestError), until);

@@ -24,7 +24,7 @@ import { asPlace, asReceived, Received } from "../received.js";
 import { Span } from "../tracing.js";
 import type { Anchor } from "./anchors.js";
 import { blame, blameFor, NO_BLAME, verdictOf } from "./blame.js";
-import { Ending } from "./ending.js";
+import { Ending, type ReportAhead } from "./ending.js";
 import type { Execute } from "./execute.js";
 import { RemoteBranch } from "./remote.js";
 import { RetryAfter } from "./verdicts.js";
@@ -66,6 +66,8 @@ export class Work {
   lastError: unknown;
   /** The blame with which this client has requested the rollback. */
   told = NO_BLAME;
+  /** A worker sets this before the commit. With `within`, the framework must have confirmed its own (P157). */
+  reportAhead: ReportAhead | undefined;
   readonly #calls = new Calls();
   readonly #turns = new Turns();
   /** Is aborted if the transaction ends while a call runs. */
@@ -105,7 +107,7 @@ export class Work {
   constructor(
     private readonly server: Server,
     private readonly timeout: number,
-    private readonly lend?: () => Session,
+    private readonly lend?: () => Session | undefined,
   ) {}
 
   /** Returns a dependent's part in another process's transaction (P106). */
@@ -568,13 +570,16 @@ export class Work {
   }
 
   #newEnding(): Ending | undefined {
-    const [{ server, id }, session, hidesText] = [this, this.#session, this.#hasCiphertext];
+    const [{ server, id, reportAhead }, session, hidesText] = [this, this.#session, this.#hasCiphertext];
     const [branches, remotes] = [[...this.#branches.values()], [...this.#remotes.values()]];
     const hasBatch = [...this.#batchSizes.values()].some((size) => size > 1);
     const [within, isDependent, isShared] = [this.#within, this.#dependent > 0, this.#isShared];
-    return session && id !== null
-      ? new Ending({ server, session, id, branches, remotes, within, hasBatch, isDependent, isShared, hidesText })
-      : undefined;
+    if (!session || id === null) {
+      return undefined;
+    }
+    return new Ending({
+      server, session, id, branches, remotes, within, hasBatch, isDependent, isShared, hidesText, reportAhead,
+    });
   }
 
   #blameFor(error: unknown): wire.Blame {

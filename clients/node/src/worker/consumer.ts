@@ -14,6 +14,7 @@ import { Work } from "../transactions/work.js";
 import { runAdapter } from "./adapter.js";
 import { Connections } from "./connections.js";
 import type { Handler } from "./handler.js";
+import { Reports } from "./reports.js";
 
 /** How long after the transaction's timeout a handler is given up. By then the server has counted the timeout. */
 const GRACE = 1_000;
@@ -34,7 +35,10 @@ export interface Attempt {
 
 export class Consumer {
   readonly #connections: Connections;
+  readonly #reports = new Reports();
   #messages: readonly Received[] = [];
+  /** The server has confirmed a commit since the last `settle`, which shows that an adapter does commit. */
+  #hasCommitted = false;
 
   constructor(
     private readonly server: Server,
@@ -48,9 +52,23 @@ export class Consumer {
     return this.#messages.length > 0;
   }
 
-  /** Waits for a message for `wait` milliseconds or until the signal. It reports failures, and throws none. */
+  /** Whether the sends of an earlier attempt may not be visible yet. */
+  get isAhead(): boolean {
+    return this.#reports.session !== undefined;
+  }
+
+  /** Whether the server has failed to confirm an earlier attempt that has ended as "committed". */
+  get hasDoubts(): boolean {
+    return this.#reports.hasDoubts;
+  }
+
+  /**
+   * Waits for a message for `wait` milliseconds or until the signal. It reports failures, and throws none. Only a
+   * commit without doubts may be followed directly by the next attempt; otherwise `settle` must follow.
+   */
   async attempt(wait: number, signal?: AbortSignal): Promise<Attempt> {
-    const [work, late] = [new Work(this.server, this.handler.timeout), new AbortController()];
+    const work = new Work(this.server, this.handler.timeout, () => this.#reports.session);
+    const late = new AbortController();
     const transact = (): Promise<void> => work.run(() => this.#process(work, { wait, signal }, late));
     let running = Promise.resolve();
     this.#messages = [];
@@ -61,6 +79,7 @@ export class Consumer {
         return unlessAborted(running, [late.signal]);
       });
       const end = work.outcome?.state === "committed" ? "committed" : "returned";
+      this.#hasCommitted = end === "committed";
       return this.#result(work, this.#messages.length > 0 ? end : "empty");
     } catch (error) {
       const verdict = error instanceof NotCommitted || !isCounted(work) ? undefined : verdictOf(error);
@@ -72,6 +91,12 @@ export class Consumer {
       await this.close();
       return result;
     }
+  }
+
+  /** Returns the IDs of the commits that the server has not confirmed. The next attempt waits for its own outcome. */
+  async settle(): Promise<string[]> {
+    this.#hasCommitted = false;
+    return this.#reports.settle();
   }
 
   /** Closes the connections. The next attempt opens new ones. */
@@ -91,7 +116,19 @@ export class Consumer {
       const tooLate = (): Error => new HandfastError(`the handler has not ended within its timeout of ${timeout} ms`);
       within(handling.catch(ignore), timeout + GRACE, tooLate).catch((error: unknown) => { late.abort(error); });
       await handling;
+      if (this.#mayReportAhead(work) && !late.signal.aborted) {
+        work.reportAhead = (session, gtrid) => this.#reports.send(session, gtrid);
+      }
     }
+  }
+
+  /**
+   * Only an adapter confirms the commit of a framework. At SQLite and over ODBC, the server's check could have to wait
+   * for the locks of the next transaction.
+   */
+  #mayReportAhead({ framework }: Work): boolean {
+    const hasRowLocks = framework?.database === "postgres" || framework?.database === "mysql";
+    return this.#hasCommitted && (this.handler.within ? hasRowLocks : !framework);
   }
 
   async #handle(

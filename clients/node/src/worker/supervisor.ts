@@ -5,7 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { inspect } from "node:util";
 import { ignore, unlessAborted, watching, within, type Signals } from "../concurrency.js";
 import type { Server } from "../connection/server.js";
-import { HandfastError, isRefused, textOf } from "../errors.js";
+import { HandfastError, isRefused, textOf, type Outcome } from "../errors.js";
 import { RefusalCode } from "../generated/wire.js";
 import { askOutcome } from "../transactions/ending.js";
 import { NotBegun } from "./adapter.js";
@@ -50,7 +50,9 @@ export class Supervisor {
 
   /** Ends when all consumers have finished their transactions. Any of the signals stops them. */
   async run(signals: Signals): Promise<void> {
-    await watching(Promise.all(this.#consumers.map((each) => this.#consume(each))), signals, () => { this.stop(); });
+    // The client's `close` must leave the session open until the consumers have settled.
+    const consuming = this.server.calls.track(() => Promise.all(this.#consumers.map((each) => this.#consume(each))));
+    await watching(consuming, signals, () => { this.stop(); });
     if (this.#fatal) {
       throw this.#fatal.error;
     }
@@ -92,26 +94,42 @@ export class Supervisor {
           this.#log(subject, attempt);
         }
         this.#watchHanging(handler, attempt);
-        await this.#awaitOutcome(subject, attempt);
+        await this.#awaitOutcome(subject, attempt.undecided);
       }
     } catch (error) {
       this.#fail(error);
     }
-    await consumer.close();
+    await this.#settle(consumer).finally(() => consumer.close());
   }
 
   async #attempt(consumer: Consumer): Promise<Attempt> {
-    if (!this.untilEmpty) {
-      return consumer.attempt(WAIT, this.#stop.signal);
+    const [idle, wasAhead] = [this.#idle, consumer.isAhead];
+    const attempt = await consumer.attempt(this.untilEmpty ? WAIT_UNTIL_EMPTY : WAIT, this.#stop.signal);
+    if (attempt.end !== "committed" || consumer.hasDoubts) {
+      await this.#settle(consumer);
     }
-    const idle = this.#idle;
-    const attempt = await consumer.attempt(WAIT_UNTIL_EMPTY, this.#stop.signal);
-    if (attempt.end !== "empty") {
+    if (!this.untilEmpty) {
+      return attempt;
+    }
+    if (attempt.end !== "empty" || wasAhead) {
       this.#idle = new Set();
     } else if (idle.add(consumer) === this.#idle && this.#consumers.every((each) => idle.has(each) && !each.isBusy)) {
       this.stop();
     }
     return attempt;
+  }
+
+  /** Learns the outcomes of the commits that the consumer has not waited for. */
+  async #settle(consumer: Consumer): Promise<void> {
+    const { queue } = consumer.handler;
+    for (const id of await consumer.settle()) {
+      const outcome = await this.#awaitOutcome(queue, id);
+      if (!outcome) {
+        this.logger.warn(`${queue}: the outcome of ${id} is not known yet; the server will read it from the database`);
+      } else if (outcome.state !== "committed") {
+        this.logger.error(`${queue}: transaction ${id} seemed to commit, but is ${outcome.state}: ${outcome.reason}`);
+      }
+    }
   }
 
   /** Throws for a failure that no wait would cure. */
@@ -161,14 +179,15 @@ export class Supervisor {
   }
 
   /** The next message could otherwise overtake one that returns, and its sends those of a commit. */
-  async #awaitOutcome(subject: string, { undecided }: Attempt): Promise<void> {
+  async #awaitOutcome(subject: string, undecided: Attempt["undecided"]): Promise<Outcome | undefined> {
     for (let failures = 1; undecided && !this.#isStopping(); failures++) {
       const outcome = await unlessAborted(askOutcome(this.server, undecided), [this.#stop.signal]).catch(ignore);
       if (outcome && outcome.state !== "undecided") {
-        return;
+        return outcome;
       }
       await this.#backOff(failures, subject, new HandfastError(`the outcome of ${undecided} is not known yet`));
     }
+    return undefined;
   }
 }
 
