@@ -83,6 +83,8 @@ export class Work {
   readonly #refusedJoins: Refused[] = [];
   #session: Session | undefined;
   #within: Within | undefined;
+  /** The request of `enlistAhead`, until `within` takes it. */
+  #enlisting: Promise<wire.Enlisted> | undefined;
   #deadline = 0;
   /** The number by which the server knows this party of the transaction. The owner has 0. */
   #dependent = 0;
@@ -302,6 +304,13 @@ export class Work {
       this.#revokeUnlessEnded(branch);
       return branch.connection;
     });
+  }
+
+  /** Sends the enlist of a `within` that is the next call, so that it overlaps with the framework's BEGIN. */
+  enlistAhead(resource: string): void {
+    const enlist = { gtrid: this.id ?? "", resource, marker: EnlistMarker.WITHIN };
+    this.#enlisting = this.#session?.ask({ enlist }, "enlisted");
+    this.#enlisting?.catch(ignore);
   }
 
   /** Runs `body` in a framework's transaction, and prepares. After any error this transaction cannot commit. */
@@ -691,7 +700,8 @@ export class Work {
       if (marker === EnlistMarker.WITHIN) {
         session.require(EARLY_MARKER_SINCE, "within");
       }
-      const asked = session.wait({ enlist }, "enlisted", [this.#interrupt.signal]);
+      const asked = this.#enlisting ?? session.wait({ enlist }, "enlisted", [this.#interrupt.signal]);
+      this.#enlisting = undefined;
       const { resource, xid, ...rest } = await within(asked, this.#waitsEnd() - now(), late);
       if (!resource || !xid) {
         throw new Unreadable(`${this.server.url} has not described the resource ${name}`);

@@ -139,6 +139,10 @@ export class Consumer {
   ): Promise<unknown> {
     const { handle, isolation, within: orm } = this.handler;
     if (orm) {
+      // If the database is down, an enlist keeps the messages locked. A report under way shows that it has just worked.
+      if (this.isAhead) {
+        work.enlistAhead(orm.name);
+      }
       return runAdapter(orm.name, orm.adapter, work.millisecondsToWait, (db, execute) =>
         tx.within(orm.name, execute, () => handle(tx, received, { [orm.name]: db })),
       );
