@@ -37,6 +37,8 @@ interface Owner {
   isolation: string | undefined;
   /** The server holds the messages of a rollback until it has found an early marker row absent. */
   checksMarker: boolean;
+  /** The connection is likely to join many more transactions. */
+  isOfWorker: boolean;
   deadline: number;
   /** A join gives up waiting for the database at this time. */
   waitsEnd: number;

@@ -21,12 +21,13 @@ import { Branch, COMMIT_WITHIN, ENDED, Failure, fill, NoAnswer, OUTCOME_TABLE, o
 import { STATEMENTS_WITHIN, type Decision, type Joining } from "./branch.js";
 import { faultOf, hasPrefix, isOfSchema, POSTGRES_MISUSE } from "./faults.js";
 import { Loan, type Lendable } from "./loan.js";
+import { PostgresSession, type Row } from "./postgres-session.js";
 import { canCommit, closesAll, commitsWithoutCursors } from "./postgres-text.js";
 
 interface Result {
   command: string;
   rowCount: number | null;
-  rows: (string | null)[][];
+  rows: Row[];
 }
 
 type Callback = (error: unknown, result?: unknown) => void;
@@ -38,6 +39,8 @@ export interface PgClient extends Lendable {
   /** Older versions of pg lack this. */
   getTransactionStatus?(): string | null;
   readyForQuery?: boolean;
+  /** The ID for cancel requests. A pooler makes up its own. */
+  processID?: number;
   /** `end` was called. */
   _ending?: boolean;
   _connected?: boolean;
@@ -47,6 +50,7 @@ const { transaction: SQL, join: JOIN, condition: CONDITIONS, blame: BLAME } = PO
 /** The marker's outcome is null if the open transaction is not the one that was begun. */
 const NOT_NULL = "23502";
 const NO_TABLE = ["42P01", "3F000"];
+const NO_STATEMENT = "26000";
 const READ_ONLY = "25006";
 const SERIALIZATION_FAILURE = "40001";
 /** The error of a commit that the guard has refused quotes this. */
@@ -69,6 +73,7 @@ export class PostgresBranch extends Branch {
   override readonly connection: object;
   override readonly hasEarlyMarker = false;
   readonly #loan: Loan;
+  readonly #session: PostgresSession | undefined;
   /** The driver's own `query`. */
   readonly #query: (...given: unknown[]) => unknown;
   /** "early": it is set, and the application has not run a statement yet. */
@@ -130,6 +135,7 @@ export class PostgresBranch extends Branch {
   ) {
     super(joining);
     this.#loan = new Loan(joining, client, isBorrowed);
+    this.#session = joining.owner.isOfWorker && this.isLast ? PostgresSession.of(client.connection) : undefined;
     this.#query = client.query.bind(client);
     for (const [event, listener] of Object.entries(this.#listeners)) {
       client.connection.prependListener(event, listener);
@@ -161,12 +167,8 @@ export class PostgresBranch extends Branch {
       this.isGone = true;
       throw new Failure(ENDED);
     }
-    const mark = fill(SQL.mark, {
-      outcome: this.joining.table(OUTCOME_TABLE),
-      gtrid: literal(`\\x${this.joining.gtridHex}`),
-      is_begun: CONDITIONS.isBegun,
-      is_flushed: CONDITIONS.isFlushed,
-    });
+    const [gtrid, prepared] = [literal(`\\x${this.joining.gtridHex}`), this.#session?.markFor(this.joining.resource)];
+    const mark = prepared ? `EXECUTE ${prepared} (${gtrid})` : this.#mark(gtrid);
     const isGuarded = this.#guard === "early" || this.#guard === "set" || this.#hasOwnGuard;
     const sql = [SQL.deferred, this.#ownUser, mark, ...(isGuarded ? [JOIN.unguard] : [])].join("; ");
     [this.#completed, this.#isWorking] = [0, false];
@@ -242,25 +244,12 @@ export class PostgresBranch extends Branch {
   /** Checks that this is the registered database (P3) and takes writes, and notes the user that it works as. */
   protected override async begin(): Promise<void> {
     const { joining, name } = this;
-    const columns = [
-      `(SELECT resource_id::text FROM ${joining.table("handfast_resource")})`,
-      "pg_catalog.pg_is_in_recovery() OR pg_catalog.current_setting('transaction_read_only') = 'on'",
-      "pg_catalog.quote_literal(session_user), pg_catalog.quote_literal(pg_catalog.current_setting('role'))",
-      `current_user, ${this.isLast ? "true" : canFinish(joining.resource.address)}`,
-      "pg_catalog.current_setting('default_transaction_isolation')",
-      "pg_catalog.current_setting('standard_conforming_strings')",
-    ];
     const { isolation: level } = joining.owner;
     const isEarly = !level && this.isBorrowed && !guardedLate.has(this.client);
     const isolate = level ? [fill(JOIN.isolate, { level }), JOIN.guard] : isEarly ? [JOIN.guard] : [];
-    const sql = ["BEGIN", `SELECT ${columns.join(", ")}`, "COMMIT", SQL.begin, ...isolate].join("; ");
-    const row = await this.#row(sql).catch((error: unknown) => {
-      if (NO_TABLE.includes(faultOf(error)?.code ?? "")) {
-        joining.checkId(null);
-      }
-      throw error;
-    });
-    const [id, onlyReads, session, role, user, mayFinish, ownLevel, conforming] = row;
+    const [begin, known] = [[SQL.begin, ...isolate].join("; "), this.#session?.identityFor(joining.resource)];
+    const row = await (known ? this.#run(begin).then(() => known) : this.#identify(begin));
+    const [id, onlyReads, session, role, user, mayFinish, ownLevel, conforming, pid] = row;
     this.#isConforming = conforming === "on";
     joining.checkId(id);
     if (onlyReads !== "f") {
@@ -270,6 +259,12 @@ export class PostgresBranch extends Branch {
       const remedy = `connect as the registered user, or run: GRANT ${String(user)} TO that user`;
       throw joining.unsuitable(`is of ${String(user)}, whose branches the server cannot commit; ${remedy}`);
     }
+    if (!known && Number(pid) === this.client.processID) {
+      // PREPARE takes a snapshot, so the transaction begins again after it.
+      const prepare = (mark: string): Promise<unknown> =>
+        this.#run(`PREPARE ${mark} AS ${this.#mark("$1")}; ${SQL.rollBack}; ${begin}`);
+      await this.#session?.remember(joining.resource, row, prepare);
+    }
     this.#ownUser = `SET LOCAL SESSION AUTHORIZATION ${String(session)}; SET LOCAL ROLE ${String(role)}`;
     this.#guard = level ? "set" : isEarly ? "early" : "due";
     // At a higher level, the application's statements would see the guard's snapshot.
@@ -278,6 +273,31 @@ export class PostgresBranch extends Branch {
       await this.#run(BEGIN_AGAIN);
     }
     [this.#begunAt, this.#isWorking] = [this.#queries, true];
+  }
+
+  /** Runs `begin` behind the query that describes the session. */
+  async #identify(begin: string): Promise<Row> {
+    const { joining } = this;
+    const columns = [
+      `(SELECT resource_id::text FROM ${joining.table("handfast_resource")})`,
+      "pg_catalog.pg_is_in_recovery() OR pg_catalog.current_setting('transaction_read_only') = 'on'",
+      "pg_catalog.quote_literal(session_user), pg_catalog.quote_literal(pg_catalog.current_setting('role'))",
+      `current_user, ${this.isLast ? "true" : canFinish(joining.resource.address)}`,
+      "pg_catalog.current_setting('default_transaction_isolation')",
+      "pg_catalog.current_setting('standard_conforming_strings')",
+      "pg_catalog.pg_backend_pid()",
+    ];
+    return this.#row(`BEGIN; SELECT ${columns.join(", ")}; COMMIT; ${begin}`).catch((error: unknown) => {
+      if (NO_TABLE.includes(faultOf(error)?.code ?? "")) {
+        joining.checkId(null);
+      }
+      throw error;
+    });
+  }
+
+  #mark(gtrid: string): string {
+    const outcome = this.joining.table(OUTCOME_TABLE);
+    return fill(SQL.mark, { outcome, gtrid, is_begun: CONDITIONS.isBegun, is_flushed: CONDITIONS.isFlushed });
   }
 
   #postponeGuard(): void {
@@ -384,6 +404,9 @@ export class PostgresBranch extends Branch {
       this.goneHint = this.#hasReset ? " RESET ALL counts as that, so reset single settings." : "";
       return new Failure(ENDED);
     }
+    if (code === NO_STATEMENT) {
+      this.#session?.forgetMarks();
+    }
     // The begin has found that the database takes writes, and it cannot become a standby while a session lasts.
     if (code === READ_ONLY) {
       const problem = `the program has made it read-only, so it cannot store the marker row (${text})`;
@@ -405,7 +428,8 @@ export class PostgresBranch extends Branch {
 
   async #results(text: string): Promise<Result[]> {
     const query = this.#query({ text, rowMode: "array", types: AS_TEXT }) as Promise<Result | Result[]>;
-    return [await this.limited(query)].flat();
+    const results = await this.limited(this.#session?.own(query) ?? query);
+    return Array.isArray(results) ? results : [results];
   }
 
   /** Returns the result of the last statement. */
@@ -414,7 +438,7 @@ export class PostgresBranch extends Branch {
   }
 
   /** Returns the first row that a statement gives. */
-  async #row(text: string): Promise<(string | null)[]> {
+  async #row(text: string): Promise<Row> {
     return (await this.#results(text)).flatMap(({ rows }) => rows)[0] ?? [];
   }
 }

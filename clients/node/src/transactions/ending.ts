@@ -18,7 +18,7 @@ import { isApparentOutage } from "../databases/faults.js";
 import { EndedByProgram, Heuristic, ignoreRequestError, isRefused, RequestError, RolledBack } from "../errors.js";
 import { HandfastError, Refused, Unknown, unlessDone, type Outcome } from "../errors.js";
 import { BlameKind, Heuristic as HeuristicKind, RefusalCode, TransactionOutcomeKind } from "../generated/wire.js";
-import type { Blame, NewMessage, Reply, TransactionOutcome } from "../generated/wire.js";
+import type { Blame, NewMessage, Reply, Resource, TransactionOutcome } from "../generated/wire.js";
 import { blame, HIDDEN, isOutage, knownTo, NO_BLAME, ofBatch } from "./blame.js";
 import type { RemoteBranch } from "./remote.js";
 import type { Within } from "./within.js";
@@ -56,6 +56,8 @@ export interface Parts {
   /** The server must not get the text of a database's error (S24). */
   hidesText: boolean;
   reportAhead: ReportAhead | undefined;
+  /** The last resource, if it is not enlisted yet. */
+  joining: Resource | undefined;
 }
 
 /** Ends one transaction. */
@@ -195,7 +197,7 @@ export class Ending {
   }
 
   async #commit(messages: NewMessage[]): Promise<Outcome> {
-    const { session, id: gtrid, branches, remotes, isShared } = this.parts;
+    const { session, id: gtrid, branches, remotes, isShared, joining } = this.parts;
     const last = branches.find((branch) => branch.isLast);
     // Another queue manager can only record the blame before it prepares, so a failure must be found first (P22).
     const isBeside = last && !last.hasEarlyMarker && branches.length === 1 && remotes.length === 0 && !isShared;
@@ -204,7 +206,8 @@ export class Ending {
       await this.#finishBranches();
     }
     const prepared = branches.filter((branch) => branch !== last).map((branch) => branch.name);
-    const request = (this.#request = session.exchange({ commit: { gtrid, prepared, messages } }, ANSWERED_WITHIN));
+    const commit = { gtrid, prepared, messages, joining };
+    const request = (this.#request = session.exchange({ commit }, ANSWERED_WITHIN));
     if (isBeside) {
       request.catch(ignore);
       await this.#finishBranches();

@@ -53,6 +53,12 @@ const TIMED_OUT = "it has timed out";
 type Remote = string | undefined;
 type Enlisted = Required<wire.Enlisted>;
 
+/** What the successive transactions of a worker's consumer share. */
+export interface Series {
+  /** The last resource that the session has enlisted. At PostgreSQL, it can then join with the commit (P129). */
+  last?: { session: Session; resource: wire.Resource };
+}
+
 /** Where a call goes, and the transaction's name there. */
 interface Target {
   session: Session;
@@ -85,6 +91,8 @@ export class Work {
   #within: Within | undefined;
   /** The request of `enlistAhead`, until `within` takes it. */
   #enlisting: Promise<wire.Enlisted> | undefined;
+  /** A database that has joined, and that the commit request is to enlist. */
+  #unenlisted: wire.Resource | undefined;
   #deadline = 0;
   /** The number by which the server knows this party of the transaction. The owner has 0. */
   #dependent = 0;
@@ -110,6 +118,7 @@ export class Work {
     private readonly server: Server,
     private readonly timeout: number,
     private readonly lend?: () => Session | undefined,
+    private readonly series?: Series,
   ) {}
 
   /** Returns a dependent's part in another process's transaction (P106). */
@@ -289,10 +298,11 @@ export class Work {
       if (this.#branches.has(name) || this.#within?.name === name) {
         throw new RepeatedJoin(name);
       }
-      const { resource } = await this.#enlist(session, name, EnlistMarker.JOINED);
+      const resource = await this.#enlistJoined(session, name);
       const joining = new Joining(resource, transaction.gtrid ?? "", {
         isolation,
         checksMarker: session.welcome.version >= EARLY_MARKER_SINCE,
+        isOfWorker: this.series !== undefined,
         deadline: this.#deadline,
         waitsEnd: this.#waitsEnd(),
         interrupt: this.#interrupt.signal,
@@ -383,6 +393,7 @@ export class Work {
 
   async export(): Promise<string> {
     return this.#refusable("an export", undefined, async ({ session, transaction: { gtrid } }) => {
+      await this.#prepareForOthers(session);
       this.#isShared = true;
       return (await session.ask({ exportTransaction: { gtrid } }, "exported")).token;
     });
@@ -588,6 +599,7 @@ export class Work {
     }
     return new Ending({
       server, session, id, branches, remotes, within, hasBatch, isDependent, isShared, hidesText, reportAhead,
+      joining: this.#unenlisted,
     });
   }
 
@@ -693,7 +705,40 @@ export class Work {
     return { session: branch.session, transaction: { xid: branch.xid } };
   }
 
+  async #enlistJoined(session: Session, name: string): Promise<wire.Resource> {
+    const { series } = this;
+    const isFirst = this.#branches.size + this.#remotes.size === 0 && !this.#within && !this.#isShared;
+    const known = isFirst && series?.last?.session === session ? series.last.resource : undefined;
+    if (known?.name === name) {
+      this.#unenlisted = known.kind === "postgres-marker" ? known : undefined;
+      return this.#unenlisted ?? (await this.#requestEnlist(session, name, EnlistMarker.JOINED)).resource;
+    }
+    const { resource } = await this.#enlist(session, name, EnlistMarker.JOINED);
+    if (series && resource.kind.endsWith("-marker")) {
+      series.last = { session, resource };
+    }
+    return resource;
+  }
+
+  /** Takes back a worker's shortcuts, which hold only for a transaction with its usual database and no other party. */
+  async #prepareForOthers(session: Session): Promise<void> {
+    if (this.#unenlisted) {
+      const { name, resourceId } = this.#unenlisted;
+      this.#unenlisted = undefined;
+      await this.#essential(`joining ${name}`, async () => {
+        if (!(await this.#requestEnlist(session, name, EnlistMarker.JOINED)).resource.resourceId.equals(resourceId)) {
+          throw new JoinError(`${name} has been registered anew since it has joined`, { retryable: true });
+        }
+      });
+    }
+  }
+
   async #enlist(session: Session, name: string, marker?: number, anchor?: wire.Anchor): Promise<Enlisted> {
+    await this.#prepareForOthers(session);
+    return this.#requestEnlist(session, name, marker, anchor);
+  }
+
+  async #requestEnlist(session: Session, name: string, marker?: number, anchor?: wire.Anchor): Promise<Enlisted> {
     const enlist = { gtrid: this.id ?? "", resource: name, dependent: this.#dependent, marker, anchor };
     const late = (): Error => new JoinError(`${name} takes no more transactions for now`, { retryable: true });
     try {

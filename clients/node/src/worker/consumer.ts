@@ -10,7 +10,7 @@ import { verdictOf } from "../transactions/blame.js";
 import { Transaction } from "../transactions/transaction.js";
 import { warnIfUnjoined } from "../transactions/unjoined.js";
 import { RetryAfter } from "../transactions/verdicts.js";
-import { Work } from "../transactions/work.js";
+import { Work, type Series } from "../transactions/work.js";
 import { runAdapter } from "./adapter.js";
 import { Connections } from "./connections.js";
 import type { Handler } from "./handler.js";
@@ -36,6 +36,7 @@ export interface Attempt {
 export class Consumer {
   readonly #connections: Connections;
   readonly #reports = new Reports();
+  readonly #series: Series = {};
   #messages: readonly Received[] = [];
   /** The server has confirmed a commit since the last `settle`, which shows that an adapter does commit. */
   #hasCommitted = false;
@@ -67,7 +68,7 @@ export class Consumer {
    * commit without doubts may be followed directly by the next attempt; otherwise `settle` must follow.
    */
   async attempt(wait: number, signal?: AbortSignal): Promise<Attempt> {
-    const work = new Work(this.server, this.handler.timeout, () => this.#reports.session);
+    const work = new Work(this.server, this.handler.timeout, () => this.#reports.session, this.#series);
     const late = new AbortController();
     const transact = (): Promise<void> => work.run(() => this.#process(work, { wait, signal }, late));
     let running = Promise.resolve();
@@ -96,6 +97,7 @@ export class Consumer {
   /** Returns the IDs of the commits that the server has not confirmed. The next attempt waits for its own outcome. */
   async settle(): Promise<string[]> {
     this.#hasCommitted = false;
+    this.#series.last = undefined;
     return this.#reports.settle();
   }
 
