@@ -29,7 +29,7 @@ pub const PYTHON: Client = Client {
 pub const NODE: Client = Client {
     path: "clients/node/src/generated/wire.ts",
     more_requests: "stop_waiting show_dead_letter return_dead_letters list_members list_keys list_anchors",
-    more_replies: "members keys anchors",
+    more_replies: "members keys anchors received_ahead",
     comment: "//",
     write: |schema| Ok(node::write(schema)),
 };

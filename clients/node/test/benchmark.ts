@@ -99,7 +99,7 @@ async function handfast(): Promise<Way> {
         }
       };
       return name === "join"
-        ? worker.handler(orders, { concurrency, batch, join: { shop: pool } }, handle).run()
+        ? worker.handler(orders, { concurrency, batch, prefetch: 64, join: { shop: pool } }, handle).run()
         : worker.handler(orders, { concurrency, batch, within: { shop: adapter } }, handle).run();
     },
     close: async () => ({ orders: await remove(orders), shipments: await remove(shipments) }),

@@ -24,7 +24,10 @@ beforeEach(clear);
 
 test("bad options are refused by name", async () => {
   const refusals: [object, RegExp][] = [
-    [{ prefetch: 1 }, /no option "prefetch"/],
+    [{ threads: 1 }, /no option "threads"/],
+    [{ prefetch: 65 }, /prefetch must/],
+    [{ prefetch: 1, selector: "a = 1" }, /either prefetch or selector/],
+    [{ prefetch: 1, within: { shop: nothing } }, /either prefetch or within/],
     [{ concurrency: 0 }, /concurrency must/],
     [{ batch: "10" }, /batch must/],
     [{ timeout: 0 }, /timeout must/],

@@ -21,8 +21,8 @@ const VERSION_MIN = 11;
 export const DIRECTORY_SINCE = 12;
 /** The first version that has early marker rows, and the first that has the blame for an outage. */
 export const [EARLY_MARKER_SINCE, OUTAGE_SINCE] = [14, 14];
-/** The first version that has anchors. */
-export const ANCHORS_SINCE = 15;
+/** The first version that has anchors, and the first that has chains. */
+export const [ANCHORS_SINCE, CHAINS_SINCE] = [15, 15];
 /** The first version that has selectors. */
 export const SELECTORS_SINCE = 16;
 /** How a server refuses a request of a later version. */

@@ -736,6 +736,10 @@ export interface Anchors {
   resources: AnchorSql[];
 }
 
+export interface ReceivedAhead {
+  transactions: ReceivedMany[];
+}
+
 export interface MarkerOpen {
   sql: string[];
 }
@@ -769,6 +773,7 @@ export interface Reply {
   recipient?: Recipient;
   signingKeys?: SigningKeys;
   anchors?: Anchors;
+  receivedAhead?: ReceivedAhead;
   markerOpen?: MarkerOpen;
 }
 
@@ -1481,6 +1486,9 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
   Anchors: [
     [1, "resources", "AnchorSql", "repeated"],
   ],
+  ReceivedAhead: [
+    [1, "transactions", "ReceivedMany", "repeated"],
+  ],
   MarkerOpen: [
     [1, "sql", "string", "repeated"],
   ],
@@ -1513,6 +1521,7 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [170, "recipient", "Recipient", "optional"],
     [171, "signingKeys", "SigningKeys", "optional"],
     [260, "anchors", "Anchors", "optional"],
+    [261, "receivedAhead", "ReceivedAhead", "optional"],
     [262, "markerOpen", "MarkerOpen", "optional"],
   ],
   ServerFrame: [

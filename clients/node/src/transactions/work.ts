@@ -57,6 +57,15 @@ type Enlisted = Required<wire.Enlisted>;
 export interface Series {
   /** The last resource that the session has enlisted. At PostgreSQL, it can then join with the commit (P129). */
   last?: { session: Session; resource: wire.Resource };
+  /** Rolls back the followers, so that the current transaction may do whatever any other may. */
+  leave(): Promise<void>;
+}
+
+/** A transaction that the server has begun ahead, in a chain. */
+export interface Follower {
+  session: Session;
+  id: string;
+  messages: wire.Received[];
 }
 
 /** Where a call goes, and the transaction's name there. */
@@ -93,6 +102,8 @@ export class Work {
   #enlisting: Promise<wire.Enlisted> | undefined;
   /** A database that has joined, and that the commit request is to enlist. */
   #unenlisted: wire.Resource | undefined;
+  /** The result of a follower's first receive. */
+  #prefetched: wire.Reply | undefined;
   #deadline = 0;
   /** The number by which the server knows this party of the transaction. The owner has 0. */
   #dependent = 0;
@@ -129,6 +140,12 @@ export class Work {
     [work.#session, work.#dependent] = [session, dependent];
     work.#begun(gtrid);
     return work;
+  }
+
+  /** Makes this new transaction the follower. Its first receive then returns the follower's messages. */
+  adopt({ session, id, messages }: Follower): void {
+    [this.#session, this.#prefetched] = [session, { receivedMany: { messages } }];
+    this.#begun(id);
   }
 
   /** Runs a call of the application, which must end before the commit. */
@@ -168,7 +185,7 @@ export class Work {
       throw error;
     }
     if (this.outcome === null) {
-      await (this.#ending ?? this.commit());
+      await (this.#ending ?? this.commit(true));
     }
     return result;
   }
@@ -185,9 +202,15 @@ export class Work {
     this.#signals.add(options.signal);
     const signals = this.#signalsWith(asSignal(options.signal));
     const call = this.#turns.run(async () => {
+      const prefetched = this.#prefetched;
+      this.#prefetched = undefined;
       // A first receive begins the transaction only if there is a message.
       const isFirst = this.id === null && remote === undefined;
       const { session, transaction } = isFirst ? { session: await this.#enter() } : await this.#target(remote);
+      if (!isFirst && !prefetched) {
+        // The followers may hold the messages that are next.
+        await this.series?.leave();
+      }
       const ask = transaction
         ? { queue, transaction, waitMs: Math.min(wait, this.#millisecondsLeft()) }
         : { queue, begin: { timeoutMs: this.timeout }, waitMs: wait };
@@ -198,7 +221,7 @@ export class Work {
       const request = isPlain ? { receive: ask } : { receiveMany: { ...ask, max, orderKey, selector } };
       throwIfAborted(signals);
       const messages = await this.#essential("a receive", async () =>
-        this.#take(remote, session, queue, await session.receive(request, signals)),
+        this.#take(remote, session, queue, prefetched ?? (await session.receive(request, signals))),
       );
       if (messages.length === 0) {
         throwIfAborted(signals);
@@ -211,6 +234,7 @@ export class Work {
   async receiveAt(remote: Remote, name: string, place: bigint): Promise<Received> {
     const where = { queue: asQueue("queue", name), place: asPlace("place", place) };
     const call = this.#refusable("a receive", remote, async ({ session, transaction }) => {
+      await this.series?.leave();
       const received = await session.ask({ receiveAt: { ...where, transaction } }, "received");
       // From here on the message is locked, and a commit would consume it unseen.
       return this.#essential("a receive", () => this.#hold(remote, session, received));
@@ -399,14 +423,18 @@ export class Work {
     });
   }
 
-  /** Commits, or finishes the part of a dependent. */
-  commit(): Promise<void> {
+  /** Commits, or finishes the part of a dependent. `hasReturned`: the application's function has ended. */
+  commit(hasReturned = false): Promise<void> {
     if (this.#ending) {
       return Promise.reject(new HandfastError(HAS_ENDED));
     }
     const isBusy = this.#isBusy;
     const call = this.#end("committed", async (ending) => {
       try {
+        if (!hasReturned) {
+          // The first follower would be blamed for a timeout or a crash in the rest of the handler.
+          await this.series?.leave();
+        }
         await this.#commit(ending, isBusy);
       } catch (error) {
         // After an early marker row, the answer to a rollback can be that the database has committed.
@@ -433,6 +461,10 @@ export class Work {
         }
         await ending?.rollBack(() => this.#blameFor(error), error);
       }));
+  }
+
+  get session(): Session | undefined {
+    return this.#session;
   }
 
   /** The part in a framework's transaction, once `within` has been called. */
@@ -722,6 +754,7 @@ export class Work {
 
   /** Takes back a worker's shortcuts, which hold only for a transaction with its usual database and no other party. */
   async #prepareForOthers(session: Session): Promise<void> {
+    await this.series?.leave();
     if (this.#unenlisted) {
       const { name, resourceId } = this.#unenlisted;
       this.#unenlisted = undefined;

@@ -10,8 +10,9 @@ import { verdictOf } from "../transactions/blame.js";
 import { Transaction } from "../transactions/transaction.js";
 import { warnIfUnjoined } from "../transactions/unjoined.js";
 import { RetryAfter } from "../transactions/verdicts.js";
-import { Work, type Series } from "../transactions/work.js";
+import { Work } from "../transactions/work.js";
 import { runAdapter } from "./adapter.js";
+import { Chain } from "./chain.js";
 import { Connections } from "./connections.js";
 import type { Handler } from "./handler.js";
 import { Reports } from "./reports.js";
@@ -36,7 +37,7 @@ export interface Attempt {
 export class Consumer {
   readonly #connections: Connections;
   readonly #reports = new Reports();
-  readonly #series: Series = {};
+  readonly #chain: Chain;
   #messages: readonly Received[] = [];
   /** The server has confirmed a commit since the last `settle`, which shows that an adapter does commit. */
   #hasCommitted = false;
@@ -44,7 +45,9 @@ export class Consumer {
   constructor(
     private readonly server: Server,
     readonly handler: Handler,
+    prefetchBytes = 0,
   ) {
+    this.#chain = new Chain(server, handler, prefetchBytes);
     this.#connections = new Connections(handler.join);
   }
 
@@ -68,7 +71,7 @@ export class Consumer {
    * commit without doubts may be followed directly by the next attempt; otherwise `settle` must follow.
    */
   async attempt(wait: number, signal?: AbortSignal): Promise<Attempt> {
-    const work = new Work(this.server, this.handler.timeout, () => this.#reports.session, this.#series);
+    const work = new Work(this.server, this.handler.timeout, () => this.#reports.session, this.#chain);
     const late = new AbortController();
     const transact = (): Promise<void> => work.run(() => this.#process(work, { wait, signal }, late));
     let running = Promise.resolve();
@@ -81,6 +84,9 @@ export class Consumer {
       });
       const end = work.outcome?.state === "committed" ? "committed" : "returned";
       this.#hasCommitted = end === "committed";
+      if (this.#hasCommitted) {
+        this.#chain.noteCommit();
+      }
       return this.#result(work, this.#messages.length > 0 ? end : "empty");
     } catch (error) {
       const verdict = error instanceof NotCommitted || !isCounted(work) ? undefined : verdictOf(error);
@@ -94,10 +100,15 @@ export class Consumer {
     }
   }
 
-  /** Returns the IDs of the commits that the server has not confirmed. The next attempt waits for its own outcome. */
+  /**
+   * Gives back what it has received ahead, and returns the IDs of the commits that the server has not confirmed. The
+   * next attempt waits for its own outcome.
+   */
   async settle(): Promise<string[]> {
     this.#hasCommitted = false;
-    this.#series.last = undefined;
+    // The registration may have changed.
+    this.#chain.last = undefined;
+    await this.#chain.leave();
     return this.#reports.settle();
   }
 
@@ -110,10 +121,15 @@ export class Consumer {
     const { queue, batch, selector, timeout } = this.handler;
     // The connections come first, so that an unreachable database locks no message.
     const joining = await this.#connections.open(timeout, [waiting.signal]);
+    const follower = await this.#chain.next();
+    if (follower) {
+      work.adopt(follower);
+    }
     const tx = new Transaction(work);
     const messages = await tx.receiveMany(queue, batch ?? 1, { ...waiting, selector });
     this.#messages = [...messages];
     if (messages[0]) {
+      this.#chain.extend(work);
       const handling = this.#handle(work, tx, batch === undefined ? messages[0] : messages, joining);
       const tooLate = (): Error => new HandfastError(`the handler has not ended within its timeout of ${timeout} ms`);
       within(handling.catch(ignore), timeout + GRACE, tooLate).catch((error: unknown) => { late.abort(error); });

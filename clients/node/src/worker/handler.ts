@@ -8,11 +8,13 @@ import type { Transaction } from "../transactions/transaction.js";
 import { TIMEOUT } from "../transactions/work.js";
 import type { Adapter } from "./adapter.js";
 import type { ConnectionSource } from "./connections.js";
+import { PREFETCH_MAX } from "./depth.js";
 
 /** For all handlers of a worker together, because a client's number of receives is limited. */
 export const CONCURRENCY_MAX = 1_000;
 /** The server's limit. */
 const TIMEOUT_MAX = 24 * 3_600_000;
+const OPTIONS = ["concurrency", "batch", "prefetch", "timeout", "selector", "join", "isolation", "within"] as const;
 
 export interface HandlerOptions<
   Batch = number,
@@ -24,6 +26,12 @@ export interface HandlerOptions<
   concurrency?: number;
   /** Passes an array of up to so many messages, at most 1,000, which share one transaction. */
   batch?: Batch;
+  /**
+   * With a backlog, each concurrent transaction is followed by up to so many that have received already, at most 64.
+   * The default is 0. Not with `within` or `selector`. It has no effect while the handler receives more messages, calls
+   * `commit` or `export`, or uses any resource but one database that was registered without `--two-phase`.
+   */
+  prefetch?: number;
   /** The milliseconds until a transaction rolls back and its handler is given up. The default is 60,000. */
   timeout?: number;
   /** Receives only the messages that match, such as `region = 'emea'`. */
@@ -53,6 +61,7 @@ export class Handler {
   readonly handle: Handle;
   readonly concurrency: number;
   readonly batch: number | undefined;
+  readonly prefetch: number;
   readonly timeout: number;
   readonly selector: string | undefined;
   readonly join: ReadonlyMap<string, ConnectionSource>;
@@ -61,10 +70,11 @@ export class Handler {
 
   constructor(queue: string, options: HandlerOptions, handle: unknown) {
     this.queue = asQueue("queue", queue);
-    asOptions("handler", options, ["concurrency", "batch", "timeout", "selector", "join", "isolation", "within"]);
+    asOptions("handler", options, OPTIONS);
     this.handle = asFunction("the last argument of handler", handle as Handle);
     this.concurrency = asCount("concurrency", options.concurrency ?? 1, 1, CONCURRENCY_MAX);
     this.batch = optional("batch", options.batch, (name, value) => asCount(name, value, 1, BATCH_MAX));
+    this.prefetch = asCount("prefetch", options.prefetch ?? 0, 0, PREFETCH_MAX);
     this.timeout = asCount("timeout", options.timeout ?? TIMEOUT, 1, TIMEOUT_MAX);
     this.selector = optional("selector", options.selector, asSelector);
     this.join = optional("join", options.join, asJoin) ?? new Map();
@@ -72,6 +82,9 @@ export class Handler {
     this.within = optional("within", options.within, asWithin);
     if (this.within && this.join.size > 0) {
       throw new TypeError("give either join or within, not both; a handler can add a database with tx.join");
+    }
+    if (this.prefetch > 0 && (this.within ?? this.selector)) {
+      throw new TypeError(`give either prefetch or ${this.within ? "within" : "selector"}, not both`);
     }
     if (optional("isolation", options.isolation, asIsolation) && this.join.size === 0) {
       throw new TypeError("isolation applies to the connections of join; with within, set it in the adapter");

@@ -9,6 +9,7 @@ import { HandfastError, isRefused, textOf, type Outcome } from "../errors.js";
 import { RefusalCode } from "../generated/wire.js";
 import { askOutcome } from "../transactions/ending.js";
 import { NotBegun } from "./adapter.js";
+import { PREFETCH_BYTES_MAX } from "./chain.js";
 import { Consumer, type Attempt } from "./consumer.js";
 import type { Handler } from "./handler.js";
 
@@ -42,8 +43,10 @@ export class Supervisor {
     private readonly logger: Logger,
     private readonly untilEmpty: boolean,
   ) {
+    const prefetching = handlers.reduce((sum, { prefetch, concurrency }) => sum + (prefetch ? concurrency : 0), 0);
+    const prefetchBytes = Math.floor(PREFETCH_BYTES_MAX / Math.max(1, prefetching));
     this.#consumers = handlers.flatMap((handler) =>
-      Array.from({ length: handler.concurrency }, () => new Consumer(server, handler)),
+      Array.from({ length: handler.concurrency }, () => new Consumer(server, handler, prefetchBytes)),
     );
     setMaxListeners(0, this.#stop.signal);
   }
