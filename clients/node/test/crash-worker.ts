@@ -1,22 +1,24 @@
 // The worker that `handfast crash-test --program` runs, kills and checks. It receives orders, inserts and forwards
 // each, and records its requests and responses. With the argument `knex`, it uses Knex and `within` at PostgreSQL.
+// With `worker`, a `Worker` runs the transactions, which prefetches unless it uses Knex.
 import { openSync, writeSync } from "node:fs";
 import { basename } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Knex } from "knex";
-import { Handfast, type Received, type Transaction } from "../src/index.js";
+import { Handfast, Worker, type Received, type RunHandler, type Transaction } from "../src/index.js";
 import { close, execute, open, type Connection } from "./databases.js";
 
 type Settings = Record<"database" | "history" | "table" | "orders", string> & { workers: number; until_empty: boolean };
 type Source = Connection | Knex;
 type Run = (sql: string, ...values: unknown[]) => Promise<unknown>;
-type Tell = (type: string, op: string, transaction: string | null, fields?: object) => void;
+type Tell = (type: string, op: string, transaction: string | null, fields?: object, at?: number) => void;
 
 const TEST = JSON.parse(process.env.HANDFAST_CRASH_TEST ?? "") as Settings;
 /** The header that names the transaction which has sent a message on. */
 const SENT_BY = "handfast-crash-test-transaction";
 
-const knex = process.argv[2] === "knex" && (await import("knex")).default({ client: "pg", connection: TEST.database });
+const [hasKnex, hasWorker] = [process.argv.includes("knex"), process.argv.includes("worker")];
+const knex = hasKnex && (await import("knex")).default({ client: "pg", connection: TEST.database });
 const hf = new Handfast();
 const history = openSync(TEST.history, "a");
 const stop = new AbortController();
@@ -96,13 +98,53 @@ function turn(source: Source, tell: Tell): Promise<boolean> {
   });
 }
 
-async function work(number: number): Promise<void> {
+/** On Linux this is the monotonic clock that all processes share. */
+function microseconds(): number {
+  return Number(process.hrtime.bigint() / 1_000n);
+}
+
+/** A line that is written outlasts a kill. */
+function teller(number: number): Tell {
   const name = `${basename(TEST.history).replace(/\..*/, "")}.${number}`;
-  const tell: Tell = (type, op, transaction, fields) => {
-    // On Linux this is the monotonic clock that all processes share. A line that is written outlasts a kill.
-    const at = Number(process.hrtime.bigint() / 1_000n);
+  return (type, op, transaction, fields, at = microseconds()) => {
     writeSync(history, `${JSON.stringify({ at, process: name, type, op: { [op]: { transaction, ...fields } } })}\n`);
   };
+}
+
+/** A handler sees neither the request of its receive nor the result of its commit, so both are recorded as uncertain. */
+async function runWorker(): Promise<void> {
+  const [worker, concurrency, startedAt] = [new Worker(hf), TEST.workers, microseconds()];
+  let calls = 0;
+  const record = async (tx: Transaction, order: Received, run: Run): Promise<void> => {
+    const tell = teller(++calls);
+    tell("invoke", "receive", null, { queue: "orders", message: null }, startedAt);
+    tell("ok", "begin", tx.id);
+    tell("ok", "receive", tx.id, { queue: "orders", message: told(order) });
+    await book(tx, order, run, tell).catch((error: unknown) => {
+      tell("invoke", "rollback", tx.id);
+      throw error;
+    });
+    tell("invoke", "commit", tx.id);
+    tell("unknown", "commit", tx.id);
+  };
+  if (knex) {
+    const inKnex = (run: RunHandler) => knex.transaction((t) => run(t, (sql) => t.raw(sql)));
+    worker.handler("orders", { concurrency, within: { ledger: inKnex } }, (tx, order, { ledger }) =>
+      record(tx, order, (sql, ...values) => ledger.raw(sql, values as Knex.RawBinding[])),
+    );
+  } else {
+    const join = { ledger: () => open(TEST.database) };
+    worker.handler("orders", { concurrency, join, prefetch: 64 }, (tx, order, { ledger }) =>
+      record(tx, order, (sql, ...values) => execute(ledger, sql, ...values)),
+    );
+  }
+  // `untilEmpty` does not wait for the orders that are in doubt or delayed.
+  do {
+    await worker.run({ signal: stop.signal, untilEmpty: TEST.until_empty });
+  } while (!stop.signal.aborted && (await hf.queue("orders")).messages > 0);
+}
+
+async function work(tell: Tell): Promise<void> {
   let connection: Connection | undefined;
   while (!stop.signal.aborted) {
     try {
@@ -121,5 +163,5 @@ async function work(number: number): Promise<void> {
 }
 
 process.on("SIGTERM", () => { stop.abort(); });
-await Promise.all(Array.from({ length: TEST.workers }, (_, index) => work(index + 1)));
+await Promise.all(hasWorker ? [runWorker()] : Array.from({ length: TEST.workers }, (_, at) => work(teller(at + 1))));
 await Promise.all([hf.close(), knex && knex.destroy()]);
