@@ -1,7 +1,27 @@
 // Tools for waiting: for signals, for deadlines, for running calls and for turns.
 
+/** A signal that is its own controller. An `AbortController` takes too much CPU time to make one per transaction. */
+export class Interrupt {
+  readonly watchers = new Set<(reason: unknown) => void>();
+  aborted = false;
+  reason: unknown;
+
+  abort(reason: unknown): void {
+    [this.aborted, this.reason] = [true, reason];
+    for (const watcher of this.watchers) {
+      watcher(reason);
+    }
+  }
+
+  throwIfAborted(): void {
+    if (this.aborted) {
+      throw this.reason;
+    }
+  }
+}
+
 /** Any one of them ends a wait. */
-export type Signals = readonly (AbortSignal | undefined)[];
+export type Signals = readonly (AbortSignal | Interrupt | undefined)[];
 
 export const now = (): number => performance.now();
 export const millisecondsUntil = (time: number): number => Math.ceil(Math.max(0, time - now()));
@@ -10,7 +30,10 @@ export const ignore = (): undefined => undefined;
 /** Each signal gets one listener, because Node warns about more than ten, and many workers may share a signal. */
 const watchers = new WeakMap<AbortSignal, Set<(reason: unknown) => void>>();
 
-function watchersOf(signal: AbortSignal): Set<(reason: unknown) => void> {
+function watchersOf(signal: AbortSignal | Interrupt): Set<(reason: unknown) => void> {
+  if (signal instanceof Interrupt) {
+    return signal.watchers;
+  }
   const found = watchers.get(signal) ?? new Set();
   if (!watchers.has(signal)) {
     watchers.set(signal, found);
@@ -63,11 +86,12 @@ const DELAY_MAX = 2 ** 31 - 1;
 
 /** Stops waiting for `promise` after a time, and rejects with the error that `late` makes. */
 export function within<T>(promise: Promise<T>, milliseconds: number, late: () => Error): Promise<T> {
-  let timer: NodeJS.Timeout;
   return new Promise<T>((resolve, reject) => {
-    timer = setTimeout(() => { reject(late()); }, Math.min(Math.max(1, milliseconds), DELAY_MAX));
+    const timer = setTimeout(() => { reject(late()); }, Math.min(Math.max(1, milliseconds), DELAY_MAX));
+    const clear = (): void => { clearTimeout(timer); };
+    promise.then(clear, clear);
     promise.then(resolve, reject);
-  }).finally(() => { clearTimeout(timer); });
+  });
 }
 
 /** The calls that are still running. */

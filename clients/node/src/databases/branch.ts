@@ -1,5 +1,5 @@
 // What the branches of all databases have in common. One module for each driver runs the statements.
-import { Calls, ignore, now, unlessAborted, within } from "../concurrency.js";
+import { Calls, ignore, now, unlessAborted, within, type Interrupt } from "../concurrency.js";
 import { EndedByProgram, HandfastError, JoinError, textOf } from "../errors.js";
 import { BlameKind, type Resource } from "../generated/wire.js";
 import type { Database } from "./faults.js";
@@ -43,7 +43,7 @@ interface Owner {
   /** A join gives up waiting for the database at this time. */
   waitsEnd: number;
   /** Ends the waits of a join. */
-  interrupt: AbortSignal;
+  interrupt: Interrupt;
   hasEnded: () => boolean;
   /** Gets the error of each statement of the application, or undefined after a success. */
   noteStatement: (error: unknown) => void;

@@ -4,7 +4,7 @@ import { asCount, asFunction, asKey, asMilliseconds, asOptions, asSignal, asText
 import { asSelector, BATCH_MAX, optional, type Bytes } from "../arguments.js";
 import { PART_BYTES, readBody, stage } from "../bodies.js";
 import { Calls, ignore, millisecondsUntil, now, throwIfAborted, Turns, unlessAborted, within } from "../concurrency.js";
-import type { Signals } from "../concurrency.js";
+import { Interrupt, type Signals } from "../concurrency.js";
 import type { Server } from "../connection/server.js";
 import { ANCHORS_SINCE, EARLY_MARKER_SINCE, OUTAGE_SINCE, SELECTORS_SINCE } from "../connection/session.js";
 import type { Session } from "../connection/session.js";
@@ -86,7 +86,7 @@ export class Work {
   readonly #calls = new Calls();
   readonly #turns = new Turns();
   /** Is aborted if the transaction ends while a call runs. */
-  readonly #interrupt = new AbortController();
+  readonly #interrupt = new Interrupt();
   readonly #branches = new Map<string, Branch>();
   readonly #remotes = new Map<string, RemoteBranch>();
   /** Where each received message is, and the server's key for it. */
@@ -329,7 +329,7 @@ export class Work {
         isOfWorker: this.series !== undefined,
         deadline: this.#deadline,
         waitsEnd: this.#waitsEnd(),
-        interrupt: this.#interrupt.signal,
+        interrupt: this.#interrupt,
         hasEnded: () => this.#ending !== undefined || this.#isSealed,
         noteStatement: (error) => (this.lastError = error),
       });
@@ -679,7 +679,7 @@ export class Work {
   /** Reads a message's body, and notes that the transaction holds it. */
   async #hold(remote: Remote, session: Session, answer: wire.Received): Promise<Received> {
     await readBody(session, answer);
-    this.#interrupt.signal.throwIfAborted();
+    this.#interrupt.throwIfAborted();
     const message = new Received(answer);
     this.#held.set(message, { remote, key: answer.key });
     this.#receivedBytes += answer.body.length;
@@ -778,7 +778,7 @@ export class Work {
       if (marker === EnlistMarker.WITHIN) {
         session.require(EARLY_MARKER_SINCE, "within");
       }
-      const asked = this.#enlisting ?? session.wait({ enlist }, "enlisted", [this.#interrupt.signal]);
+      const asked = this.#enlisting ?? session.wait({ enlist }, "enlisted", [this.#interrupt]);
       this.#enlisting = undefined;
       const { resource, xid, ...rest } = await within(asked, this.#waitsEnd() - now(), late);
       if (!resource || !xid) {
@@ -832,7 +832,7 @@ export class Work {
   }
 
   #signalsWith(signal: AbortSignal | undefined): Signals {
-    return [signal, this.#interrupt.signal, this.server.closing];
+    return [signal, this.#interrupt, this.server.closing];
   }
 
   #millisecondsLeft(): number {

@@ -31,22 +31,24 @@ export async function runAdapter(
   handle: (db: unknown, execute: Execute) => Promise<unknown>,
 ): Promise<void> {
   let failure: NotBegun | undefined;
-  let noteBegun: () => void = ignore;
-  const begun = new Promise<void>((resolve) => { noteBegun = resolve; });
+  let noteBegun: (hasBegun: true) => void = ignore;
+  const begun = new Promise<boolean>((resolve) => { noteBegun = resolve; });
   const run: RunHandler = async (db, execute) => {
     if (failure) {
       throw failure;
     }
     asFunction("the second argument of run", execute);
-    noteBegun();
+    noteBegun(true);
     await handle(db, execute);
     return { db };
   };
   const ended = (async () => adapter(run))();
-  // Without this check, the commit would consume a message that no handler has seen.
-  const skipped = ended.then(() => Promise.reject(new Error("it has returned without calling run")));
+  const first = Promise.race([begun, ended.then(() => false)]);
   try {
-    await within(Promise.race([begun, skipped]), patience, () => new Error("it has not called run in time"));
+    // Without this check, the commit would consume a message that no handler has seen.
+    if (!(await within(first, patience, () => new Error("it has not called run in time")))) {
+      throw new Error("it has returned without calling run");
+    }
   } catch (cause) {
     failure = new NotBegun(`the adapter of ${name} has failed: ${textOf(cause)}`, { cause, retryable: true });
     throw failure;

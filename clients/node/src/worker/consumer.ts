@@ -1,6 +1,6 @@
 // Runs the transactions of a handler one at a time: it receives, calls the handler, commits, and says how that ended.
 // What follows a failure is up to its caller, a worker's supervisor or a test's `drain`.
-import { ignore, unlessAborted, within } from "../concurrency.js";
+import { ignore, Interrupt, unlessAborted, within } from "../concurrency.js";
 import type { Server } from "../connection/server.js";
 import { HandfastError, NotCommitted } from "../errors.js";
 import { BlameKind } from "../generated/wire.js";
@@ -72,7 +72,7 @@ export class Consumer {
    */
   async attempt(wait: number, signal?: AbortSignal): Promise<Attempt> {
     const work = new Work(this.server, this.handler.timeout, () => this.#reports.session, this.#chain);
-    const late = new AbortController();
+    const late = new Interrupt();
     const transact = (): Promise<void> => work.run(() => this.#process(work, { wait, signal }, late));
     let running = Promise.resolve();
     this.#messages = [];
@@ -80,7 +80,7 @@ export class Consumer {
       // The client's `close` waits for this call, but must not wait for a handler that was given up.
       await this.server.call(() => {
         running = Span.process(work, () => warnIfUnjoined(work, transact));
-        return unlessAborted(running, [late.signal]);
+        return unlessAborted(running, [late]);
       });
       const end = work.outcome?.state === "committed" ? "committed" : "returned";
       this.#hasCommitted = end === "committed";
@@ -93,7 +93,7 @@ export class Consumer {
       if (verdict) {
         return this.#result(work, verdict instanceof RetryAfter ? "postponed" : "rejected", verdict);
       }
-      const result = late.signal.aborted ? this.#giveUp(work, running, error) : this.#result(work, "failed", error);
+      const result = late.aborted ? this.#giveUp(work, running, error) : this.#result(work, "failed", error);
       // The application or an outage may have left a connection in any state.
       await this.close();
       return result;
@@ -117,7 +117,7 @@ export class Consumer {
     return this.#connections.close();
   }
 
-  async #process(work: Work, waiting: { wait: number; signal?: AbortSignal }, late: AbortController): Promise<void> {
+  async #process(work: Work, waiting: { wait: number; signal?: AbortSignal }, late: Interrupt): Promise<void> {
     const { queue, batch, selector, timeout } = this.handler;
     // The connections come first, so that an unreachable database locks no message.
     const joining = await this.#connections.open(timeout, [waiting.signal]);
@@ -134,7 +134,7 @@ export class Consumer {
       const tooLate = (): Error => new HandfastError(`the handler has not ended within its timeout of ${timeout} ms`);
       within(handling.catch(ignore), timeout + GRACE, tooLate).catch((error: unknown) => { late.abort(error); });
       await handling;
-      if (this.#mayReportAhead(work) && !late.signal.aborted) {
+      if (this.#mayReportAhead(work) && !late.aborted) {
         work.reportAhead = (session, gtrid) => this.#reports.send(session, gtrid);
       }
     }
