@@ -11,11 +11,12 @@ import { close, execute, open, type Connection } from "./databases.js";
 type Settings = Record<"database" | "history" | "table" | "orders", string> & { workers: number; until_empty: boolean };
 type Source = Connection | Knex;
 type Run = (sql: string, ...values: unknown[]) => Promise<unknown>;
-type Tell = (type: string, op: string, transaction: string | null, fields?: object, at?: number) => void;
+type Tell = (type: string, op: string, transaction: string | null, fields?: object) => void;
 
 const TEST = JSON.parse(process.env.HANDFAST_CRASH_TEST ?? "") as Settings;
 /** The header that names the transaction which has sent a message on. */
 const SENT_BY = "handfast-crash-test-transaction";
+const TYPES: Record<string, string> = { committed: "ok", "rolled-back": "fail" };
 
 const [hasKnex, hasWorker] = [process.argv.includes("knex"), process.argv.includes("worker")];
 const knex = hasKnex && (await import("knex")).default({ client: "pg", connection: TEST.database });
@@ -88,8 +89,7 @@ function turn(source: Source, tell: Tell): Promise<boolean> {
         tell("invoke", "rollback", tx.id);
       } else {
         await tx.abandon(error).catch(console.error);
-        const types: Record<string, string> = { committed: "ok", "rolled-back": "fail" };
-        tell(types[tx.outcome?.state ?? ""] ?? "unknown", "commit", tx.id);
+        tell(TYPES[tx.outcome?.state ?? ""] ?? "unknown", "commit", tx.id);
       }
       throw error;
     }
@@ -98,26 +98,33 @@ function turn(source: Source, tell: Tell): Promise<boolean> {
   });
 }
 
-/** On Linux this is the monotonic clock that all processes share. */
-function microseconds(): number {
-  return Number(process.hrtime.bigint() / 1_000n);
-}
-
-/** A line that is written outlasts a kill. */
 function teller(number: number): Tell {
   const name = `${basename(TEST.history).replace(/\..*/, "")}.${number}`;
-  return (type, op, transaction, fields, at = microseconds()) => {
+  return (type, op, transaction, fields) => {
+    // On Linux this is the monotonic clock that all processes share. A line that is written outlasts a kill.
+    const at = Number(process.hrtime.bigint() / 1_000n);
     writeSync(history, `${JSON.stringify({ at, process: name, type, op: { [op]: { transaction, ...fields } } })}\n`);
   };
 }
 
-/** A handler sees neither the request of its receive nor the result of its commit, so both are recorded as uncertain. */
 async function runWorker(): Promise<void> {
-  const [worker, concurrency, startedAt] = [new Worker(hf), TEST.workers, microseconds()];
+  const [worker, concurrency, committing] = [new Worker(hf), TEST.workers, new Map<Transaction, Tell>()];
+  const tellOutcomes = (): void => {
+    for (const [tx, tell] of committing) {
+      if (tx.outcome) {
+        tell(TYPES[tx.outcome.state] ?? "unknown", "commit", tx.id);
+        committing.delete(tx);
+      }
+    }
+  };
+  // This receive without a result stands for those that reach no handler, as after a kill or a rollback of a chain.
+  teller(0)("invoke", "receive", null, { queue: "orders", message: null });
   let calls = 0;
   const record = async (tx: Transaction, order: Received, run: Run): Promise<void> => {
-    const tell = teller(++calls);
-    tell("invoke", "receive", null, { queue: "orders", message: null }, startedAt);
+    tellOutcomes();
+    // The checker expects the sends of one number in order, and a handler does not know which consumer has called it.
+    const tell = teller(concurrency === 1 ? 1 : ++calls);
+    tell("invoke", "receive", null, { queue: "orders", message: null });
     tell("ok", "begin", tx.id);
     tell("ok", "receive", tx.id, { queue: "orders", message: told(order) });
     await book(tx, order, run, tell).catch((error: unknown) => {
@@ -125,7 +132,7 @@ async function runWorker(): Promise<void> {
       throw error;
     });
     tell("invoke", "commit", tx.id);
-    tell("unknown", "commit", tx.id);
+    committing.set(tx, tell);
   };
   if (knex) {
     const inKnex = (run: RunHandler) => knex.transaction((t) => run(t, (sql) => t.raw(sql)));
@@ -142,6 +149,7 @@ async function runWorker(): Promise<void> {
   do {
     await worker.run({ signal: stop.signal, untilEmpty: TEST.until_empty });
   } while (!stop.signal.aborted && (await hf.queue("orders")).messages > 0);
+  tellOutcomes();
 }
 
 async function work(tell: Tell): Promise<void> {
