@@ -52,5 +52,7 @@ export async function readBody(session: Session, message: Received, most = BODY_
   if (message.body.length < length) {
     throw new Unreadable(`a body of ${message.bodyLength} bytes came as ${message.body.length}`);
   }
-  message.body = message.body.subarray(0, length);
+  if (message.body.length > length) {
+    message.body = message.body.subarray(0, length);
+  }
 }

@@ -76,7 +76,9 @@ export class Outgoing {
     this.#waitsUntil = now() + asMilliseconds("wait", options.wait ?? 0);
     this.signal = asSignal(options.signal);
     this.drafts = asList("messages", messages).map((message) => {
-      const draft = { ...draftOf(message, key), deliverAfterMs, deliverAtMs };
+      const draft = draftOf(message, key);
+      draft.deliverAfterMs = deliverAfterMs;
+      draft.deliverAtMs = deliverAtMs;
       adjust?.(draft);
       return draft;
     });

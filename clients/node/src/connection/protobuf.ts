@@ -172,6 +172,9 @@ class Reader {
       return kind === "number" ? number : number !== 0;
     }
     if (kind === "bigint") {
+      if (Number.isSafeInteger(number)) {
+        return BigInt(number);
+      }
       return this.buffer.subarray(begin, this.at).reduceRight((high, byte) => (high << 7n) | BigInt(byte & 0x7f), 0n);
     }
     const [start, end] = [this.at, this.at + number];
