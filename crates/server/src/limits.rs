@@ -326,8 +326,9 @@ pub const RELAYS_BROKEN_WITHIN: Duration = Duration::from_secs(2);
 pub const CLUSTER_HEARTBEAT: Duration = Duration::from_millis(500);
 
 /// A backup is streamed in parts of this size, at a rate that leaves the disk and the processors to the commits.
-pub const ARCHIVE_PART_BYTES: usize = 1 << 20;
-pub const ARCHIVE_PART_EVERY: Duration = Duration::from_millis(16);
+/// mimalloc can hold a hundred parts at either end, because another thread frees them.
+pub const ARCHIVE_PART_BYTES: usize = 256 << 10;
+pub const ARCHIVE_PART_EVERY: Duration = Duration::from_millis(4);
 
 /// A stream is given up if its client reads no part for this long, because its hard links hold disk space.
 pub const ARCHIVE_STALLED_AFTER: Duration = Duration::from_secs(300);
