@@ -31,6 +31,7 @@ const AS_JSON: &str = "send it as JSON with the content type application/vnd.han
 /// The headers that give a message a property, each with the name of the property.
 fn property_headers(headers: &HeaderMap) -> impl Iterator<Item = (&HeaderName, &str, &HeaderValue)> {
     let others = headers.iter().filter(|(name, _)| ![TRANSACTION, DEADLINE, EXPRESS].contains(name));
+    let others = others.filter(|(name, _)| name.as_str() != handfast_wire::RENEWS_HEADER);
     others.filter_map(|(name, value)| Some((name, name.as_str().strip_prefix(OWN)?, value)))
 }
 
@@ -166,6 +167,12 @@ mod tests {
             .iter()
             .map(|(name, value)| (HeaderName::from_static(name), HeaderValue::from_bytes(value.as_bytes()).unwrap()));
         properties(&pairs.collect())
+    }
+
+    #[test]
+    fn the_header_of_a_client_that_renews_its_token_is_no_property() {
+        let header = (HeaderName::from_static(handfast_wire::RENEWS_HEADER), HeaderValue::from_static("1"));
+        assert_eq!(property_headers(&HeaderMap::from_iter([header])).count(), 0);
     }
 
     #[test]
