@@ -24,6 +24,8 @@ class Cluster:
     def start(self, directory: Path) -> None:
         for name in "abc":
             command = [PROGRAM, "serve", "--data", name, "--member-name", name, "--listen", "127.0.0.1:0"]
+            # A busy host must not cause elections.
+            command += ["--election-timeout", "2s"]
             join = ["--join", next(iter(self.members))] if self.members else []
             process = subprocess.Popen([*command, *join], cwd=directory, stdout=PIPE, text=True)
             self.processes.append(process)
