@@ -39,7 +39,7 @@ def console(cluster: Cluster) -> Iterator[str]:
 @pytest.fixture(scope="module")
 def provider(cluster: Cluster, console: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Provider]:
     kind = Keycloak if "KEYCLOAK_HOME" in os.environ else NodeProvider
-    provider = kind(tmp_path_factory.mktemp("provider"), f"{console}oidc-callback")
+    provider = kind(tmp_path_factory.mktemp("provider"), f"{console}oidc-callback-staff")
     with ExitStack() as stack:
         stack.callback(provider.stop)
         provider.start()
@@ -108,10 +108,16 @@ def test_a_person_without_a_mapped_group_is_refused(page: Page, provider: Provid
 
 
 def test_a_login_ends_only_in_its_own_browser(page: Page, provider: Provider) -> None:
-    for wrong, words in [("state", "another browser"), ("iss", "is not from"), ("code", "status 400")]:
+    for issuer, wrong, words in [
+        ("staff", "state", "another browser"),
+        ("staff", "iss", "is not from"),
+        ("staff", "code", "status 400"),
+        ("partners", "code", "is not from"),
+    ]:
         begun = page.request.get("oidc-login?issuer=staff", max_redirects=0)
         [state] = parse_qs(urlsplit(begun.headers["location"]).query)["state"]
-        response = page.request.get("oidc-callback?" + urlencode({"state": state, "iss": provider.url, wrong: "wrong"}))
+        query = urlencode({"state": state, "iss": provider.url, wrong: "wrong"})
+        response = page.request.get(f"oidc-callback-{issuer}?{query}")
         assert (response.status, words in response.text()) == (401, True)
 
 

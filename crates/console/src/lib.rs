@@ -107,7 +107,7 @@ const PAGE_PATHS: &[&str] = &[
     "/users",
 ];
 
-const PUBLIC_PATHS: [&str; 6] = ["/sign-in", "/oidc-login", "/oidc-callback", "/style.css", "/script.js", "/icon.svg"];
+const PUBLIC_PATHS: [&str; 5] = ["/sign-in", "/oidc-login", "/style.css", "/script.js", "/icon.svg"];
 
 /// Pages may load only the console's own style sheet, script and icon, and submit forms only to this server.
 const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; \
@@ -125,7 +125,8 @@ pub fn is_asset(path: &str) -> bool {
 
 /// Whether the path is served without a login.
 pub fn is_public(path: &str) -> bool {
-    PUBLIC_PATHS.contains(&path)
+    let issuer = path.strip_prefix("/oidc-callback-");
+    PUBLIC_PATHS.contains(&path) || issuer.is_some_and(|issuer| !issuer.is_empty() && !issuer.contains('/'))
 }
 
 /// The state shared by all console handlers.
@@ -165,7 +166,7 @@ pub fn routes(sessions: Sessions, role: Role) -> Router {
         .route("/topology", get(topology::show))
         .route("/sign-in", get(login::show).post(login::log_in))
         .route("/oidc-login", get(oidc::begin))
-        .route("/oidc-callback", get(oidc::finish))
+        .route("/oidc-callback-{issuer}", get(oidc::finish))
         .route("/sign-out", post(login::log_out))
         .layer(from_fn(only_own_forms))
         .route("/style.css", get(async || asset("text/css", include_str!("style.css"))))

@@ -2,11 +2,11 @@
 //! because the content security policy lets no form lead to another site.
 
 use askama::Template;
-use axum::extract::{Extension, State};
+use axum::extract::{Extension, Path, State};
 use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{AppendHeaders, IntoResponse, Redirect, Response};
 use handfast_server::auth::console_sessions::{COOKIE, secrets};
-use handfast_server::auth::oidc::Login;
+use handfast_server::auth::oidc::{Login, LoginError};
 use handfast_server::{ConnectionInfo, ListenerKind};
 use url::Url;
 
@@ -31,8 +31,8 @@ pub async fn begin(
     fields: Fields,
 ) -> Result<Response, PageError> {
     let authenticator = &console.sessions.resources.stats.authenticator;
-    let callback =
-        callback(&connection, &uri, &headers).ok_or_else(|| PageError::malformed("the request has no host"))?;
+    let callback = callback(&connection, &uri, &headers, fields.text("issuer"))
+        .ok_or_else(|| PageError::malformed("the request has no host"))?;
     let login = Login::new(fields.text("issuer"), callback).map_err(|error| internal(&error))?;
     let provider = match authenticator.begin_login(&login).await {
         Ok(provider) => provider,
@@ -47,6 +47,7 @@ pub async fn begin(
 pub async fn finish(
     State(console): State<Console>,
     Extension(connection): Extension<ConnectionInfo>,
+    Path(issuer): Path<String>,
     headers: HeaderMap,
     fields: Fields,
 ) -> Result<Response, PageError> {
@@ -60,6 +61,7 @@ pub async fn finish(
         Some(error) => {
             Err(format!("the identity provider has refused the login: {:.300}", error.escape_debug().to_string()))
         }
+        None if issuer != login.issuer() => Err(LoginError::OtherIssuer.to_string()),
         None => {
             let (core, code, responder) = (&console.sessions.core, fields.text("code"), fields.given("iss"));
             authenticator.finish_login(core, &connection, &login, code, responder).await.map_err(|it| it.to_string())
@@ -80,13 +82,15 @@ pub async fn finish(
 
 /// Returns the callback's URL as the browser sees it. Only the address of the page with the link shows a proxy's scheme
 /// and prefix. The provider accepts no URL that is not registered.
-fn callback(connection: &ConnectionInfo, uri: &Uri, headers: &HeaderMap) -> Option<Url> {
+fn callback(connection: &ConnectionInfo, uri: &Uri, headers: &HeaderMap, issuer: &str) -> Option<Url> {
     let text = |name: header::HeaderName| headers.get(name)?.to_str().ok();
     let host = uri.authority().map(|authority| authority.as_str()).or(text(header::HOST))?;
     let referrer = text(header::REFERER).and_then(|url| Url::parse(url).ok());
     let scheme = if connection.listener_kind == ListenerKind::Network { "https" } else { "http" };
     let own = referrer.filter(|url| url.authority().eq_ignore_ascii_case(host));
-    own.or_else(|| Url::parse(&format!("{scheme}://{host}/")).ok())?.join("oidc-callback").ok()
+    let mut url = own.or_else(|| Url::parse(&format!("{scheme}://{host}/")).ok())?.join(".").ok()?;
+    url.path_segments_mut().ok()?.pop_if_empty().push(&format!("oidc-callback-{issuer}"));
+    Some(url)
 }
 
 /// The cookie is `Lax`, because the browser returns from another site. Each login has its own, for several tabs.

@@ -56,6 +56,10 @@ impl Login {
         Some(Login { secret: parts.next()?, issuer: parts.next()?, callback: parts.next()? })
     }
 
+    pub fn issuer(&self) -> &str {
+        &self.issuer
+    }
+
     pub fn state(&self) -> String {
         self.derive("state")
     }
