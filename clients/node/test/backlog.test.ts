@@ -123,7 +123,8 @@ test("only a connection without a pooler keeps a prepared statement", async () =
   }
 });
 
-test("a commit that an adapter has only pretended is logged, and its order returns", async () => {
+test("a commit that an adapter has only pretended is logged, and its order returns", async (t) => {
+  t.mock.method(performance, "now", () => 0);
   const ends: string[] = [];
   const log = await work("within", () => ends.push("rollback"), (run) => adapter(run, () => ends.pop() ?? "commit"));
   assert.match(log.join(), /seemed to commit, but is rolled-back/);

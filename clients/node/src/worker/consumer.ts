@@ -19,6 +19,8 @@ import { Reports } from "./reports.js";
 
 /** How long after the transaction's timeout a handler is given up. By then the server has counted the timeout. */
 const GRACE = 1_000;
+/** A message that a receive has awaited this long has no backlog, so a report ahead would only delay its sends. */
+const LONE_AFTER = 50;
 
 /** The result of one transaction. */
 export interface Attempt {
@@ -125,8 +127,9 @@ export class Consumer {
     if (follower) {
       work.adopt(follower);
     }
-    const tx = new Transaction(work);
+    const [tx, began] = [new Transaction(work), performance.now()];
     const messages = await tx.receiveMany(queue, batch ?? 1, { ...waiting, selector });
+    const isLone = performance.now() - began > LONE_AFTER;
     this.#messages = [...messages];
     if (messages[0]) {
       this.#chain.extend(work);
@@ -134,7 +137,7 @@ export class Consumer {
       const tooLate = (): Error => new HandfastError(`the handler has not ended within its timeout of ${timeout} ms`);
       within(handling.catch(ignore), timeout + GRACE, tooLate).catch((error: unknown) => { late.abort(error); });
       await handling;
-      if (this.#mayReportAhead(work) && !late.aborted) {
+      if (this.#mayReportAhead(work) && !isLone && !late.aborted) {
         work.reportAhead = (session, gtrid) => this.#reports.send(session, gtrid);
       }
     }
