@@ -16,7 +16,7 @@ const sessions = new WeakMap<EventEmitter, PostgresSession>();
 
 export class PostgresSession {
   #isOwnQuery = false;
-  #identity: { schema: string; row: Row; until: number } | undefined;
+  #identity: { resource: Resource; row: Row; until: number } | undefined;
   /** The names of the prepared inserts, by the schema of their table. */
   readonly #marks = new Map<string, string>();
 
@@ -52,18 +52,21 @@ export class PostgresSession {
   }
 
   /** Returns the row of the query that has identified the session, while that is valid. */
-  identityFor({ schema }: Resource): Row | undefined {
-    return this.#identity?.schema === schema && now() < this.#identity.until ? this.#identity.row : undefined;
+  identityFor({ resourceId, schema }: Resource): Row | undefined {
+    const known = this.#identity;
+    const isSame = known?.resource.schema === schema && known.resource.resourceId.equals(resourceId);
+    return isSame && now() < known.until ? known.row : undefined;
   }
 
   /** Keeps the row, and has `prepare` prepare the insert under a new name unless that is done. */
-  async remember({ schema }: Resource, row: Row, prepare: (name: string) => Promise<unknown>): Promise<void> {
+  async remember(resource: Resource, row: Row, prepare: (name: string) => Promise<unknown>): Promise<void> {
+    const { schema } = resource;
     if (!this.#marks.has(schema)) {
       const name = `handfast_mark_${randomBytes(8).toString("hex")}`;
       await prepare(name);
       this.#marks.set(schema, name);
     }
-    this.#identity = { schema, row, until: now() + IDENTIFIED_FOR };
+    this.#identity = { resource, row, until: now() + IDENTIFIED_FOR };
   }
 
   markFor({ schema }: Resource): string | undefined {
