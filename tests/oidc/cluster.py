@@ -31,7 +31,12 @@ class Cluster:
             self.processes.append(process)
             assert process.stdout
             self.members[process.stdout.readline().split()[2].removeprefix("http://")] = process
-        until("all members vote", lambda: len(self.with_role("follower")) == len(self.members) - 1)
+        until("all members vote", lambda: all(map(self.shows_all_voting, self.members)))
+
+    def shows_all_voting(self, address: str) -> bool:
+        """A follower answers from the leader's last report, which can be older than the last promotion."""
+        roles = [member["role"] for member in self.run(f"--server http://{address} member list")]
+        return sorted(roles) == ["follower", "follower", "leader"]
 
     def stop(self) -> None:
         for process in self.processes:
