@@ -8,7 +8,7 @@ export MALLOC_CONF=thp:always,metadata_thp:always
 
 # Incremental state costs time that a single build never gets back. Optimised libraries keep it, because it affects
 # their code, whose instructions the tests count.
-if [[ -n ${HANDFAST_BUILD_ONCE:-} && (" $* " == *" --test "* || " $* " != *" opt-level="*) ]]; then
+if [[ -n ${HANDFAST_TEST_BUILD_ONCE:-} && (" $* " == *" --test "* || " $* " != *" opt-level="*) ]]; then
     arguments=()
     for argument; do
         if [[ $argument == incremental=* ]]; then unset 'arguments[-1]'; else arguments+=("$argument"); fi
