@@ -223,6 +223,8 @@ pub fn seen_outage(order: Order, seed: u64) -> Result<(), Violation> {
     world.consume(Duration::from_hours(2), seed, |_| Some(blames[seed as usize % 3].clone()));
     world.is_down = false;
     world.consume(Duration::from_mins(5), seed, |_| None);
+    // A consumer that blames its message asks for the retry delay, in which others may pass.
+    require(seed % 3 == 2 || world.committed.is_sorted(), "A8", || format!("{:?}", world.committed))?;
     world.judge(&[])
 }
 
@@ -243,7 +245,7 @@ pub fn restart(order: Order, seed: u64) -> Result<(), Violation> {
     world.judge(&[])
 }
 
-/// The database stops during a commit. The consumer reaches it again before the server's next check does.
+/// The database stops during a commit, for up to ten minutes. The consumer reaches it again before the server does.
 pub fn restart_in_commit(order: Order, seed: u64) -> Result<(), Violation> {
     let mut world = World::new(order, &[], MESSAGES);
     let (id, _) = world.receive().expect("the queue is full");
@@ -252,7 +254,7 @@ pub fn restart_in_commit(order: Order, seed: u64) -> Result<(), Violation> {
     world.is_down = true;
     let report = Request::Coordinator(coordinator::Request::Report { id, report: Report::Uncertain });
     world.server.send_request(world.now, CONSUMER, report);
-    for _ in 0..=seed * 5 {
+    for _ in 0..=seed.pow(4) {
         world.tick(Duration::from_secs(1));
         world.settle();
     }

@@ -8,9 +8,7 @@ use handfast_mutants::{Mutant, is};
 use handfast_protocol::Timestamp;
 use handfast_protocol::settings::RetryDelays;
 
-use super::limits::{
-    FAILING_QUEUES_MAX, FAILURES_REPORTED_FOR, OUTAGE_DELAY, RECHECK_TIME, RESTART_TIME, STALLED_AFTER,
-};
+use super::limits::{FAILING_QUEUES_MAX, FAILURES_REPORTED_FOR, OUTAGE_DELAY, RECHECK_TIME, STALLED_AFTER};
 use crate::QueueId;
 
 /// Failures with no commit and no long gap between them.
@@ -34,8 +32,8 @@ struct FailingQueue {
     backoff: Option<Timestamp>,
     /// When a message last let others pass (P132).
     passed_at: Option<Timestamp>,
-    /// The first and the last time at which a message was locked because its database could not be reached.
-    cut_off: Option<(Timestamp, Timestamp)>,
+    /// When a message was last locked because its database could not be reached.
+    cut_off_at: Option<Timestamp>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -102,15 +100,13 @@ impl Failing {
 
     pub fn note_cut_off(&mut self, queue: QueueId, now: Timestamp) {
         self.note_return(queue, now, false);
-        let cut_off = &mut self.0.entry(queue).or_default().cut_off;
-        let ongoing = cut_off.filter(|(_, last)| now.since(*last) < RECHECK_TIME);
-        *cut_off = Some((ongoing.map_or(now, |(first, _)| first), now));
+        self.0.entry(queue).or_default().cut_off_at = Some(now);
     }
 
     /// Until when all receives of the queue are in order, if they are now.
     pub fn in_order_until(&self, queue: QueueId, now: Timestamp) -> Option<Timestamp> {
-        let (first, last) = self.0.get(&queue)?.cut_off.filter(|_| !is(Mutant::PassesInRestart))?;
-        Some(last.after(RECHECK_TIME).min(first.after(RESTART_TIME))).filter(|until| *until > now)
+        let last = self.0.get(&queue)?.cut_off_at.filter(|_| !is(Mutant::PassesInRestart))?;
+        Some(last.after(RECHECK_TIME)).filter(|until| *until > now)
     }
 
     pub fn note_passing(&mut self, queue: QueueId, now: Timestamp) {

@@ -14,8 +14,7 @@ use super::completion::RespondTo;
 use super::context::StepContext;
 use super::in_flight::Continuation;
 use super::limits::{
-    OUTAGE_DELAY, RECONNECT_TIME, RESTART_TIME, RETURN_BATCH, SPREAD_ORIGINS_MAX, SPREAD_STEP_MAX, SPREAD_STEPS,
-    STALLED_AFTER,
+    OUTAGE_DELAY, RECONNECT_TIME, RETURN_BATCH, SPREAD_ORIGINS_MAX, SPREAD_STEP_MAX, SPREAD_STEPS, STALLED_AFTER,
 };
 use super::locks::Owner;
 use super::returned::{History, Origin};
@@ -247,9 +246,7 @@ impl Manager {
         let outages = history.outages.saturating_add(1);
         let is_down = consumer.outage == Outage::Seen && consumer.is_excused();
         let in_place = History { blocks_since: None, outages: if is_down { 0 } else { history.outages }, ..history };
-        let may_restart = is_down
-            && history.failing_since.is_none_or(|since| cx.now.since(since) < RESTART_TIME)
-            && !self.failing.is_passing(key.queue, cx.now);
+        let may_restart = is_down && !self.failing.is_passing(key.queue, cx.now);
         match &failure.blame {
             &Some(Blame::Postponed { delay }) if !delay.is_zero() && cx.state.level() >= FAILURE_POLICY_LEVEL => {
                 (history.postponed(), Fate { blame: None, delay, is_postponed: true })

@@ -204,9 +204,6 @@ pub const RECONNECT_TIME: Duration = Duration::from_secs(5);
 /// How long receives keep the order after a marker could not be checked. The next check ends within 15 seconds (Q34).
 pub const RECHECK_TIME: Duration = Duration::from_secs(20);
 
-/// How long a message keeps its position while a database is down, if its consumer may not need that one (Q34).
-pub const RESTART_TIME: Duration = Duration::from_mins(5);
-
 /// The error texts of returned messages that the leader remembers, and the queues with failures. Each takes up to 2 KiB.
 pub const ERRORS_MAX: usize = 4_096;
 pub const FAILING_QUEUES_MAX: usize = 4_096;

@@ -2,6 +2,7 @@
 //! indexes, so that they block no other receive and are not all examined for each message.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 
 use handfast_protocol::{ConnectionId, RequestId, Selector, Timestamp, UserId};
 
@@ -44,6 +45,8 @@ struct WaitList {
     available: BTreeSet<MessageKey>,
     /// The keys in `by_key` that must be examined.
     due: BTreeSet<KeyHash>,
+    /// The key that was examined last. Keys take turns, because a limit may end a round early (Q39).
+    examined: Option<KeyHash>,
 }
 
 impl WaitList {
@@ -192,7 +195,10 @@ impl Waiting {
     /// Returns the first receive for a key that must be examined. The other receives for that key wait for it.
     pub fn take_due(&mut self, queue: QueueId) -> Option<WaitId> {
         let list = self.wait_lists.get_mut(&queue)?;
-        let key = list.due.pop_first()?;
+        let after = list.examined.map_or(Bound::Unbounded, Bound::Excluded);
+        let key = *list.due.range((after, Bound::Unbounded)).next().or(list.due.first())?;
+        list.due.remove(&key);
+        list.examined = Some(key);
         list.for_key(key).next()
     }
 
