@@ -130,7 +130,42 @@ impl fmt::Debug for EntryKey {
 
 #[cfg(test)]
 mod tests {
+    use handfast_protocol::ServerList;
+    use handfast_wire::v1;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
+
     use super::*;
+    use crate::session::Route;
+    use crate::session::server_address::{NotOpened, Remote, ServerAddress};
+
+    #[tokio::test]
+    async fn s41_if_both_keys_fail_the_error_is_about_the_current_one() {
+        let [previous, current] = ["a", "b"].map(|digit| format!("hfk_{}", digit.repeat(64)));
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, &current).unwrap();
+        let key = EntryKey::new(&previous).unwrap().with_source(Source::File(file.path().to_owned()));
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let list: ServerList = format!("http://{}", listener.local_addr().unwrap()).parse().unwrap();
+        tokio::spawn(async move {
+            for status in [401, 401, 401, 503] {
+                let (mut stream, _) = listener.accept().await.unwrap();
+                let mut head = String::new();
+                while !head.ends_with("\r\n\r\n") {
+                    head.push(char::from(stream.read_u8().await.unwrap()));
+                }
+                let reason = if head.contains(&current) { "unknown" } else { "expired" };
+                let response = format!("HTTP/1.1 {status} No\r\ngrpc-status: 16\r\ngrpc-message: {reason}\r\n\r\n");
+                stream.write_all(response.as_bytes()).await.unwrap();
+            }
+        });
+        let remote = Remote::of_list(&list, Some(&key), Route::Leader).unwrap().remove(0);
+        let (server, hello) = (ServerAddress::Url(Box::new(remote)), v1::ClientFrames::default());
+        let Err(NotOpened::Refused(refused)) = server.open(&hello).await else { panic!("not refused") };
+        assert_eq!(refused.text, "unknown");
+        let Err(NotOpened::Unreachable(cause)) = server.open(&hello).await else { panic!("not retryable") };
+        assert_eq!(cause.to_string(), "unknown; with the previous key: expired");
+    }
 
     #[test]
     fn a_key_has_one_form_and_is_never_printed() {

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::Stream;
 use handfast_db::is_local_host;
@@ -135,22 +136,38 @@ impl Remote {
     async fn open_with_current_key(&self, hello: &v1::ClientFrames) -> Result<Transport, NotOpened> {
         let Some(previous) = self.key.as_ref().map(EntryKey::last_accepted) else { return self.open(hello).await };
         let with = |key: &EntryKey| Remote { key: Some(key.clone()), ..self.clone() };
+        let mut first_refusal = None;
         if let Some(current) = previous.read_again().await.filter(|current| current.header() != previous.header()) {
             match with(&current).open(hello).await {
                 Err(NotOpened::Refused(refused)) => {
-                    tracing::warn!(%refused, "the new key is refused; trying the previous one")
+                    tracing::warn!(%refused, "the new key is refused; trying the previous one");
+                    first_refusal = Some(refused);
                 }
                 opened => return opened.inspect(|_| current.note_accepted()),
             }
         }
-        with(&previous).open(hello).await
+        match (with(&previous).open(hello).await, first_refusal) {
+            (Err(NotOpened::Refused(_)), Some(refused)) => Err(NotOpened::Refused(refused)),
+            // The previous token may have expired. The error stays retryable, so that workers wait for a valid one.
+            (Err(NotOpened::Unreachable(cause)), Some(refused)) => {
+                let text = format!("{}; with the previous key: {cause}", refused.text);
+                Err(NotOpened::Unreachable(Cause::Unavailable(text.into())))
+            }
+            (opened, _) => opened,
+        }
     }
 
     async fn open(&self, hello: &v1::ClientFrames) -> Result<Transport, NotOpened> {
-        let (mut upgrading, mut over_grpc) = (pin!(upgrade(self)), pin!(self.open_over_grpc(hello)));
+        let uses_local_socket = AtomicBool::new(false);
+        let mut upgrading = pin!(upgrade(self, &uses_local_socket));
+        let mut over_grpc = pin!(self.open_over_grpc(hello));
         // A slow upgrade goes on beside gRPC, because a follower may be waiting for a leader.
         let upgraded = match timeout(UPGRADED_WITHIN, &mut upgrading).await {
             Ok(upgraded) => upgraded,
+            // The local socket has no proxy, and over TCP the server may require TLS or a key.
+            Err(_) if uses_local_socket.load(Ordering::Relaxed) => {
+                return conclude(upgrading.await, hello).unwrap_or(Err(NotOpened::Unreachable(Cause::TimedOut)));
+            }
             Err(_) => tokio::select! {
                 biased;
                 upgraded = &mut upgrading => upgraded,

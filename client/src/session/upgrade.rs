@@ -3,6 +3,7 @@
 //! server does not support the upgrade.
 
 use std::io;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -49,8 +50,10 @@ pub enum NotUpgraded {
     Request(#[from] hyper::http::Error),
 }
 
-/// Connects and asks for a session, at each address of the server's name until one grants it.
-pub async fn upgrade(remote: &Remote) -> Result<Upgraded, NotUpgraded> {
+/// Connects and asks for a session, at each address of the server's name until one grants it. Sets
+/// `uses_local_socket` as soon as it has connected to the server's Unix socket.
+#[cfg_attr(not(target_os = "linux"), expect(unused_variables, reason = "only Linux has the local socket"))]
+pub async fn upgrade(remote: &Remote, uses_local_socket: &AtomicBool) -> Result<Upgraded, NotUpgraded> {
     let server = remote.endpoint.uri();
     let host = server.host().unwrap_or_default();
     let usual = if remote.tls.is_some() { HTTPS_PORT } else { 80 };
@@ -61,6 +64,7 @@ pub async fn upgrade(remote: &Remote) -> Result<Upgraded, NotUpgraded> {
         if remote.tls.is_none()
             && let Ok(Some(stream)) = local::connect(place).await
         {
+            uses_local_socket.store(true, std::sync::atomic::Ordering::Relaxed);
             return ask(stream, &address, remote.route, key).await;
         }
         // An address that drops packets leaves time for the next one before the client turns to gRPC.

@@ -128,6 +128,23 @@ async fn a_server_on_the_same_host_is_spoken_to_without_tcp() {
     assert_eq!(tokio::join!(handfast.queues(), serving).0.unwrap(), []);
 }
 
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_slow_server_on_the_same_host_is_not_asked_over_tcp() {
+    let port = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = port.local_addr().unwrap();
+    let local = tokio::net::UnixListener::bind(handfast_wire::local_name(address)).unwrap();
+    let url = format!("http://{address}");
+    let served = async {
+        let (stream, _) = local.accept().await.unwrap();
+        let delay = handfast_client::limits::UPGRADED_WITHIN + Duration::from_millis(200);
+        tokio::time::timeout(delay, port.accept()).await.unwrap_err();
+        Peer::welcome(stream).await
+    };
+    let (handfast, _peer) = tokio::join!(Handfast::connect(&url), served);
+    drop(handfast.unwrap());
+}
+
 /// This holds even if the client notices only by a failed write that the server has gone.
 #[cfg(target_os = "linux")]
 #[tokio::test]
