@@ -173,7 +173,8 @@ fn a_pair_with_a_registered_sqlite_database_leaves_it_as_it_was() {
 }
 
 #[test]
-fn a_pair_with_postgres_leaves_no_table_of_its_own() {
+#[ignore = "nightly: other benchmarks run every time"]
+fn nightly_a_pair_with_postgres_leaves_no_table_of_its_own() {
     let (server, postgres) = (Server::start(), PostgresServer::start(Options::default()).unwrap());
     let url = postgres.url();
     for mode in [&["pair", "--postgres", &url][..], &["pair", "--postgres", &url, "--two-phase"]] {

@@ -131,7 +131,8 @@ fn figure(server: &Server, name: &str) -> (u64, Option<u64>) {
 
 /// Batches of small messages are few commands and little log, but take long to replay.
 #[test]
-fn the_store_is_flushed_after_many_small_messages() {
+#[ignore = "nightly: it sends a large backlog"]
+fn nightly_the_store_is_flushed_after_many_small_messages() {
     let server = Server::start().with_queues(&["orders"]);
     let send = |lines: usize| {
         server.run_with(&["send", "orders", "--lines"], "x\n".repeat(lines).as_bytes()).ok();

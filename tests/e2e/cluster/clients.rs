@@ -92,7 +92,8 @@ fn the_python_client() {
 }
 
 #[test]
-fn curl_at_a_follower() {
+#[ignore = "nightly: cluster::http runs every time"]
+fn nightly_curl_at_a_follower() {
     let mut cluster = Cluster::start();
     cluster.run(&["queue", "create", "orders"]).ok();
     while_leaders_are_killed(&mut [&mut cluster], |number, follower| {

@@ -103,7 +103,8 @@ fn sqlite_with_several_workers() {
 
 /// The orders are sent on to a second server, and their queue keeps a journal.
 #[test]
-fn a_second_server_crashes_too() {
+#[ignore = "nightly: cluster::clients kills both ends of a remote every time"]
+fn nightly_a_second_server_crashes_too() {
     let dir = memory_directory();
     let args = ["--remote", "--journal", "--acknowledge", "all", "--kills", sized("20", "40"), "--seed", "1"];
     let (code, report) = crash_test(dir.path(), &args);
@@ -214,8 +215,7 @@ fn own_is_well((code, report): (Option<i32>, Value)) {
 
 /// The rows that the user's trigger wrote stay in the database. The test's own table is removed.
 #[test]
-#[ignore = "nightly: the same at PostgreSQL runs every time"]
-fn nightly_a_custom_trigger_is_tested() {
+fn a_custom_trigger_is_tested() {
     let dir = memory_directory();
     let database = rusqlite::Connection::open(dir.path().join("shop.sqlite")).unwrap();
     database.execute_batch(SALE).unwrap();

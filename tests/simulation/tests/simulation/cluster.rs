@@ -1,4 +1,4 @@
-//! Injects each fault of a cluster's leader before each step of a short run, in every commit mode.
+//! Injects each fault of a cluster's leader before each step of a short run.
 
 use handfast_simulation::plan::{CommitMode, Keyword, Plan};
 use handfast_simulation::trial::{Failed, try_plan};
@@ -22,7 +22,9 @@ fn failures(scenario: &str, fault: &str) -> impl Iterator<Item = Failed> {
 
 #[test]
 fn a_cluster_survives_each_fault_of_its_leader() {
-    for commit_mode in CommitMode::all() {
+    let is_nightly = std::env::var_os("HANDFAST_NIGHTLY").is_some();
+    let always = [CommitMode::Local, CommitMode::MarkerPostgres, CommitMode::TwoPhase];
+    for commit_mode in CommitMode::all().filter(|mode| is_nightly || always.contains(mode)) {
         let scenario = format!("{} cluster=1", commit_mode.keyword());
         for victim in ["server"].into_iter().chain(commit_mode.is_standalone().then_some("coordinator")) {
             for fault in FAULTS {

@@ -8,15 +8,19 @@ const SEEDS: u64 = 1_000;
 
 #[test]
 fn each_message_arrives_once_and_in_order() {
-    let violations: Vec<(u64, Violation)> =
-        (0..SEEDS).filter_map(|seed| Some((seed, play(seed).err()?))).take(3).collect();
+    let violations: Vec<(u64, Violation)> = crate::seeds("HANDFAST_DELIVERY_SEEDS", SEEDS / 4, SEEDS)
+        .filter_map(|seed| Some((seed, play(seed).err()?)))
+        .take(3)
+        .collect();
     assert_eq!(violations, []);
 }
 
 #[test]
 fn each_message_arrives_once_and_in_order_between_clusters() {
-    let violations: Vec<(u64, Violation)> =
-        (0..SEEDS / 2).filter_map(|seed| Some((seed, play_clusters(seed).err()?))).take(3).collect();
+    let violations: Vec<(u64, Violation)> = crate::seeds("HANDFAST_DELIVERY_SEEDS", SEEDS / 8, SEEDS / 2)
+        .filter_map(|seed| Some((seed, play_clusters(seed).err()?)))
+        .take(3)
+        .collect();
     assert_eq!(violations, []);
 }
 
