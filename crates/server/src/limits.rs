@@ -330,6 +330,11 @@ pub const CLUSTER_HEARTBEAT: Duration = Duration::from_millis(500);
 pub const ARCHIVE_PART_BYTES: usize = 256 << 10;
 pub const ARCHIVE_PART_EVERY: Duration = Duration::from_millis(4);
 
+/// A backup verifies its store in steps of this size. It pauses twice as long as a step took, up to the maximum, which
+/// leaves the disk and the processors to the commits.
+pub const VERIFY_STEP_BYTES: usize = 1 << 20;
+pub const VERIFY_PAUSE_MAX: Duration = Duration::from_millis(200);
+
 /// A stream is given up if its client reads no part for this long, because its hard links hold disk space.
 pub const ARCHIVE_STALLED_AFTER: Duration = Duration::from_secs(300);
 

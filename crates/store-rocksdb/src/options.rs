@@ -116,3 +116,12 @@ pub fn read() -> ReadOptions {
     options.set_verify_checksums(true);
     options
 }
+
+/// Caches nothing, and also reads deleted ranges, because a later compaction can fail on damage in them.
+#[allow(deprecated, reason = "the bindings lack RocksDB's VerifyChecksum, and no other option reads deleted ranges")]
+pub fn verify() -> ReadOptions {
+    let mut options = read();
+    options.fill_cache(false);
+    options.set_ignore_range_deletions(true);
+    options
+}

@@ -51,6 +51,23 @@ impl RocksStore {
     pub fn flusher(&self) -> Flusher {
         Flusher::new(Arc::clone(&self.database))
     }
+
+    /// Reads every record, which verifies the checksums of its blocks. `progress` gets the size of each, and can end the
+    /// reading. Cached blocks are not read again, so the store should be newly opened.
+    pub fn verify(&self, mut progress: impl FnMut(usize) -> ControlFlow<()>) -> Result<ControlFlow<()>, StoreError> {
+        for family in Family::ALL {
+            let mut entries = self.database.raw_iterator_cf_opt(handle(&self.database, family), options::verify());
+            entries.seek_to_first();
+            while let Some((key, value)) = entries.item() {
+                if progress(key.len() + value.len()).is_break() {
+                    return Ok(ControlFlow::Break(()));
+                }
+                entries.next();
+            }
+            entries.status().map_err(|error| failed("scan", family, &error))?;
+        }
+        Ok(ControlFlow::Continue(()))
+    }
 }
 
 impl Store for RocksStore {

@@ -1,6 +1,7 @@
 //! Backups as archives: `handfast backup -`, `backup --archive` and `handfast restore`.
 
 use std::fs;
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::process::Command;
 
@@ -95,7 +96,10 @@ fn an_interrupted_stream_leaves_nothing_behind() {
 
 #[test]
 fn a_directory_keeps_the_newest_archives() {
-    let server = Server::start();
+    let server = Server::start().with_queues(&["orders"]);
+    let mut body = vec![0; 2 << 20];
+    fastrand::fill(&mut body);
+    server.run_with(&["send", "orders"], &body).ok();
     let job = "backup --archive backups --keep 2 --output json";
     assert!(server.run_line(job).refused(2).contains("existing directory"));
     let backups = server.path("backups");
@@ -110,6 +114,18 @@ fn a_directory_keeps_the_newest_archives() {
     assert_eq!((mode(new), record["bytes"].as_u64()), (0o600, Some(new.metadata().unwrap().len())));
     assert!(Run::of(Command::new("tar").arg("-tf").arg(new)).ok().ends_with("\nchecksums\nidentity\n"));
     assert!(server.run_line("backup --archive backups/handfast-mine.tar").refused(1).contains("exists already"));
+
+    // A backup of a damaged store replaces no archive.
+    let (store, before) = (server.data().join("store"), names(&backups));
+    let tables = names(&store).into_iter().filter(|name| name.ends_with(".sst"));
+    let table = tables.max_by_key(|name| store.join(name).metadata().map_or(0, |file| file.len())).unwrap();
+    fs::File::options().write(true).open(store.join(&table)).unwrap().write_all_at(b"damage", 500_000).unwrap();
+    for line in [job, "backup -", "backup copy"] {
+        let run = server.run_line(line);
+        assert!(run.refused(1).contains("is damaged") && run.stderr.contains(&table), "{run:?}");
+    }
+    assert_eq!(names(&backups), before);
+    assert!(!server.path("copy").exists() && !server.data().join("backup.sending").exists());
 }
 
 #[test]

@@ -37,9 +37,12 @@ impl AdminService {
     pub(super) async fn answer_archive(
         &self,
         request: ArchiveRequest,
-        archive: &SessionArchive,
+        archive: &Arc<SessionArchive>,
         principal: &Principal,
     ) -> v1::Reply {
+        // The session holds one reference, and this request another.
+        let holders = Arc::downgrade(archive);
+        let has_session = move || holders.strong_count() > 1;
         let mut archive = archive.lock().await;
         reply(match (request, archive.as_mut()) {
             (ArchiveRequest::Read, None) => Err(BackupError::NoStream),
@@ -51,7 +54,8 @@ impl AdminService {
                 if let Err(refused) = self.authorize_backup(principal).await {
                     return *refused;
                 }
-                let begun = BackupStream::begin(&self.stats, self.role, self.identity.manager_id, with_ca, principal);
+                let manager_id = self.identity.manager_id;
+                let begun = BackupStream::begin(&self.stats, self.role, manager_id, with_ca, principal, has_session);
                 begun.await.map(|stream| Answer::BackedUp(archive.insert(stream).summary))
             }
         })

@@ -5,8 +5,10 @@
 //! written last, so an incomplete backup is not a valid data directory. Its marks match no file, which tells a server
 //! that it is starting from a copy (P3).
 
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Instant;
 
 use handfast_crash_points::{CrashPoint, reach};
 use handfast_replica::CopyError;
@@ -25,6 +27,7 @@ use super::data_directory::{DirectoryError, write_identity_of_copy, write_name};
 use super::flush::{FlushFailed, flush};
 use super::last_backup;
 use crate::auth::authenticator::Principal;
+use crate::limits::{VERIFY_PAUSE_MAX, VERIFY_STEP_BYTES};
 use crate::metrics::stats::ServerStats;
 use crate::runtime::role::Role;
 use handfast_store_rocksdb::{OpenError, RocksStore};
@@ -41,6 +44,8 @@ pub enum BackupError {
     Open(#[from] OpenError),
     #[error("the copy of the store cannot be read: {0}")]
     State(#[from] Fatal),
+    #[error("no backup was made, because a file of the store is damaged or unreadable: {0}; keep the earlier backups")]
+    Damaged(StoreError),
     #[error("the log of the copy cannot be written: {0}")]
     Disk(#[from] DiskError),
     #[error("the log of the copy cannot be opened: {0}")]
@@ -90,18 +95,20 @@ pub async fn back_up(
     by: &Principal,
 ) -> Result<v1::BackedUp, BackupError> {
     let (data, object) = (stats.data.clone(), to.display().to_string());
-    let backed_up = copy_to(stats, role, manager_id, to, (by, &object)).await?;
+    let backed_up = copy_to(stats, role, manager_id, to, (by, &object), || true).await?;
     last_backup::write(data, backed_up.up_to_ms).await;
     Ok(backed_up)
 }
 
-/// Copies the data of this server to a new or empty directory. The audit log calls the backup `object`.
+/// Copies the data of this server to a new or empty directory. The audit log calls the backup `object`. The copy is given
+/// up when `is_wanted` returns `false`.
 pub(super) async fn copy_to(
     stats: Arc<ServerStats>,
     role: Role,
     manager_id: Uuid,
     to: PathBuf,
     (by, object): (&Principal, &str),
+    is_wanted: impl Fn() -> bool + Send + 'static,
 ) -> Result<v1::BackedUp, BackupError> {
     let up_to = stats.core.clock.now();
     // After the flush, the store contains every acknowledged write.
@@ -116,6 +123,7 @@ pub(super) async fn copy_to(
     stats.cluster.record_backup(by, object).await.map_err(BackupError::Unrecorded)?;
     let copying = spawn_blocking(move || {
         copy(&stats, &directory)?;
+        verify(&directory.store(), || is_wanted() && !stats.core.has_stopped())?;
         write_name(directory.path(), stats.cluster.name())?;
         reach(CrashPoint::BackupCopied);
         write_identity_of_copy(directory.path(), role, manager_id)?;
@@ -132,6 +140,24 @@ fn copy(stats: &ServerStats, to: &BackupDirectory) -> Result<(), BackupError> {
     let options = LogOptions { segment_bytes: SEGMENT_BYTES_MIN, ..LogOptions::default() };
     let mut log = Log::open(RealDisk::open(&to.log())?, options)?;
     Ok(stats.replica.init_backup_log(&position, &mut log)?)
+}
+
+/// Reads the whole copy of the store. A checkpoint only links or copies files, so it has any damage that they have.
+fn verify(store: &Path, is_wanted: impl Fn() -> bool) -> Result<(), BackupError> {
+    let (mut step_bytes, mut step_began) = (0, Instant::now());
+    let verified = RocksStore::open_to_read(store)?.verify(|bytes| {
+        step_bytes += bytes;
+        if step_bytes >= VERIFY_STEP_BYTES {
+            if !is_wanted() {
+                return ControlFlow::Break(());
+            }
+            std::thread::sleep(VERIFY_PAUSE_MAX.min(step_began.elapsed() * 2));
+            (step_bytes, step_began) = (0, Instant::now());
+        }
+        ControlFlow::Continue(())
+    });
+    let ended = verified.map_err(BackupError::Damaged).inspect_err(|error| tracing::error!("{error}"))?;
+    ended.continue_value().ok_or(BackupError::Cut)
 }
 
 /// Returns the position of the last entry that is in the store.

@@ -67,6 +67,7 @@ impl BackupStream {
         manager_id: Uuid,
         with_ca: bool,
         by: &Principal,
+        is_wanted: impl Fn() -> bool + Send + 'static,
     ) -> Result<BackupStream, BackupError> {
         let (streams, data) = (&stats.backup_streams, stats.data.clone());
         // The audit log shows each export of the CA's key (S44).
@@ -78,7 +79,8 @@ impl BackupStream {
         };
         let turn = timeout(ARCHIVE_TURN_WITHIN, Arc::clone(&streams.turn).lock_owned()).await;
         let scratch = Scratch { data: data.clone(), _turn: turn.map_err(|_| BackupError::Busy)? };
-        let up_to_ms = copy_to(Arc::clone(stats), role, manager_id, data.join(SCRATCH), (by, object)).await?.up_to_ms;
+        let up_to_ms =
+            copy_to(Arc::clone(stats), role, manager_id, data.join(SCRATCH), (by, object), is_wanted).await?.up_to_ms;
         let listing = spawn_blocking(move || scratch.list(with_ca, Timestamp(up_to_ms)).map(|found| (scratch, found)));
         let (scratch, contents) = listing.await.map_err(|_| BackupError::Cut)?.map_err(BackupError::Unreadable)?;
         let summary = v1::BackedUp { bytes: contents.bytes(), up_to_ms };

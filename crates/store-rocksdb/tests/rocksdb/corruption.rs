@@ -95,6 +95,7 @@ fn a_flipped_byte_is_an_error_that_names_the_file() {
             Err(other) => panic!("byte {at}: {other:?}"),
         };
         // Each way to read has to find the damage by itself.
+        assert_eq!(store.verify(|_| ControlFlow::Continue(())).is_ok(), scan_all(&store).is_ok(), "byte {at}");
         for read in [scan_all(&store), get_all(&store)] {
             match read {
                 Ok(values) => assert!(values == expected, "byte {at}: entries are lost"),
@@ -120,6 +121,7 @@ fn a_cut_or_missing_file_stops_the_start() {
     fs::write(&file, &whole).unwrap();
     let store = RocksStore::open(&path).unwrap();
     assert_eq!(scan_all(&store).unwrap().len(), ENTRIES as usize, "no start touched the rest");
+    assert!(store.verify(|_| ControlFlow::Break(())).unwrap().is_break());
 }
 
 fn assert_damaged(path: &Path, file: &Path) {

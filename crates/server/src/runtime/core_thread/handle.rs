@@ -66,6 +66,10 @@ impl Core {
         self.send(Input::Event(event)).await
     }
 
+    pub fn has_stopped(&self) -> bool {
+        self.events.is_closed()
+    }
+
     /// Runs a task on the core thread, until that thread ends. This suits tasks that communicate heavily with the core.
     /// A task that blocks also stalls the core, as an append does while the log's buffer is full.
     pub fn spawn<F>(&self, task: F) -> task::JoinHandle<F::Output>
