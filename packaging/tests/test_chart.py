@@ -62,7 +62,7 @@ EVERY_VALUE = REQUIRED | {
     "podSecurityContext": {"runAsUser": 1000680000, "runAsGroup": None, "fsGroup": None},
     "clusterDomain": "example.internal",
 }
-RESTORE = EVERY_VALUE | {"restore": "handfast-20270101T020000Z.tar", "podMonitor": {"enabled": False}}
+RESTORE = EVERY_VALUE | {"restore": "handfast-20270101T020000.000Z.tar", "podMonitor": {"enabled": False}}
 VALUES = pytest.mark.parametrize(
     "values", [REQUIRED, REQUIRED | {"members": 1}, EVERY_VALUE, RESTORE], ids=["required", "one", "every", "restore"]
 )

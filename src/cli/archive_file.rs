@@ -1,6 +1,6 @@
 //! The file of `handfast backup --archive`. It gets its name only when it is complete and durable.
 
-use std::fs::{self, File};
+use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use handfast_protocol::Timestamp;
 const PARTIAL: &str = ".partial";
 
 /// The name of an archive in a directory of archives, with 0 for each digit.
-const DATED_NAME: &str = "handfast-00000000T000000Z.tar";
+const DATED_NAME: &str = "handfast-00000000T000000.000Z.tar";
 
 /// One large sync at the end would stall the commits of a server on the same disk.
 const UNSYNCED_BYTES_MAX: usize = 16 << 20;
@@ -30,17 +30,18 @@ impl ArchiveFile {
     pub fn create(target: &Path, up_to: Timestamp) -> io::Result<ArchiveFile> {
         let mut path = std::path::absolute(target)?;
         if path.is_dir() {
-            dated_files(&path, PARTIAL)?.iter().try_for_each(fs::remove_file)?;
-            let time = up_to.to_string().replace(['-', ':'], "");
-            path.push(format!("handfast-{}Z.tar", time.split('.').next().unwrap_or_default()));
-        } else if path.symlink_metadata().is_ok() {
+            dated_files(&path, PARTIAL)?.iter().try_for_each(|partial| remove_abandoned(partial))?;
+            path.push(format!("handfast-{}.tar", up_to.to_string().replace(['-', ':'], "")));
+        }
+        if path.symlink_metadata().is_ok() {
             return Err(io::Error::other("it exists already; name a new file, or a directory"));
         }
         let mut partial = path.clone();
         partial.as_mut_os_string().push(PARTIAL);
-        // If the file exists and stays, its creation fails.
-        fs::remove_file(&partial).ok();
+        remove_abandoned(&partial)?;
         let file = File::options().write(true).create_new(true).mode(0o600).open(&partial)?;
+        // Some network file systems have no locks.
+        file.try_lock().ok();
         Ok(ArchiveFile { file, path, partial, unsynced: 0 })
     }
 
@@ -74,6 +75,15 @@ impl Drop for ArchiveFile {
     }
 }
 
+/// Deletes an unfinished file, if it exists and no running command has locked it.
+fn remove_abandoned(partial: &Path) -> io::Result<()> {
+    match File::open(partial).map(|file| file.try_lock_shared()) {
+        Ok(Err(TryLockError::WouldBlock)) => Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        _ => fs::remove_file(partial),
+    }
+}
+
 /// Deletes the oldest archives beside `new` until `keep` are left. `new` stays even if the clock was set back.
 pub fn prune(new: &Path, keep: usize) -> io::Result<()> {
     let archives = dated_files(&new.with_file_name("."), "")?;
@@ -90,4 +100,19 @@ fn dated_files(directory: &Path, suffix: &str) -> io::Result<Vec<PathBuf>> {
     }
     found.sort();
     Ok(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn overlapping_backups_of_one_second_keep_their_own_files() {
+        let directory = tempfile::tempdir().unwrap();
+        let create = |millis| ArchiveFile::create(directory.path(), Timestamp(millis));
+        let files = [1001, 1002].map(|millis| create(millis).unwrap());
+        let paths = files.map(|file| file.finish().unwrap());
+        assert!(create(1001).is_err());
+        assert_eq!(dated_files(directory.path(), "").unwrap(), paths);
+    }
 }

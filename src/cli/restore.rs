@@ -20,7 +20,7 @@ interrupted, run it again. Then start the server, and run `handfast resource ado
 
 Examples:
   gunzip < handfast.tar.gz | handfast restore --data /var/lib/handfast/restored
-  handfast restore --data /var/lib/handfast/data --archive /backups/handfast-20261223T020000Z.tar")]
+  handfast restore --data /var/lib/handfast/data --archive /backups/handfast-20261223T020000.000Z.tar")]
 pub struct Args {
     /// Data directory; must be new or empty
     #[arg(long, env = "HANDFAST_DATA", value_name = "DIR")]

@@ -104,13 +104,14 @@ fn a_directory_keeps_the_newest_archives() {
     assert!(server.run_line(job).refused(2).contains("existing directory"));
     let backups = server.path("backups");
     fs::create_dir(&backups).unwrap();
-    for name in ["20010101T000000Z.tar", "20020101T000000Z.tar", "20030101T000000Z.tar.partial", "mine.tar"] {
+    for name in ["20010101T000000.000Z.tar", "20020101T000000.000Z.tar", "20030101T000000.000Z.tar.partial", "mine.tar"]
+    {
         fs::write(backups.join(format!("handfast-{name}")), "").unwrap();
     }
     let record = server.run_line(job).json();
     let new = Path::new(record["archive"].as_str().unwrap());
     let name = new.file_name().unwrap().to_str().unwrap();
-    assert_eq!(names(&backups), ["handfast-20020101T000000Z.tar", name, "handfast-mine.tar"]);
+    assert_eq!(names(&backups), ["handfast-20020101T000000.000Z.tar", name, "handfast-mine.tar"]);
     assert_eq!((mode(new), record["bytes"].as_u64()), (0o600, Some(new.metadata().unwrap().len())));
     assert!(Run::of(Command::new("tar").arg("-tf").arg(new)).ok().ends_with("\nchecksums\nidentity\n"));
     assert!(server.run_line("backup --archive backups/handfast-mine.tar").refused(1).contains("exists already"));
