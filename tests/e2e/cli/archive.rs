@@ -32,9 +32,12 @@ fn p155_an_archive_is_restored_whole_or_not_at_all() {
 
     let mut damaged = archive.clone();
     damaged[600] ^= 1;
-    for (input, error) in
-        [(&archive[..600], "truncated"), (&damaged[..], "checksums"), (&[][..], "not a Handfast backup")]
-    {
+    for (input, error) in [
+        (&archive[..600], "truncated"),
+        (&damaged[..], "checksums"),
+        (&b"text"[..], "not a Handfast backup"),
+        (&[][..], "the input is empty"),
+    ] {
         assert!(server.run_with(&restore, input).refused(1).contains(error), "{error}");
         assert!(!data.exists());
     }

@@ -3,7 +3,7 @@
 //! tar has checksums only for headers, and most readers accept an archive that ends between two files. So `checksums`
 //! has a line for every other file, and [`read`] returns the identity only if all of them match.
 
-use std::io::{self, BufReader, Read, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 
 use crc32c::{Crc32cReader, crc32c};
 use handfast_protocol::Timestamp;
@@ -24,6 +24,8 @@ const PATH_BYTES_MAX: usize = 64;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ArchiveError {
+    #[error("the input is empty")]
+    Empty,
     #[error("the input is not a Handfast backup; decrypt or decompress it first, if necessary")]
     NoArchive,
     #[error("the archive is truncated")]
@@ -115,6 +117,10 @@ pub fn read(
     input: impl Read,
     mut unpack: impl FnMut(&str, &mut dyn Read) -> io::Result<()>,
 ) -> Result<Contents, ArchiveError> {
+    let mut input = BufReader::new(input);
+    if input.fill_buf()?.is_empty() {
+        return Err(ArchiveError::Empty);
+    }
     let mut archive = Archive::new(input);
     // Without `raw`, an extension header of any size would be read into memory.
     let mut entries = archive.entries()?.raw(true).peekable();
@@ -168,8 +174,8 @@ fn read_small(mut file: io::Take<impl Read>, bytes_max: u64) -> Result<Vec<u8>, 
 }
 
 /// Reads the rest of the input, in which a tape may have added zeros.
-fn count_zeros(rest: impl Read) -> Result<u64, ArchiveError> {
-    BufReader::new(rest).bytes().try_fold(0, |count, byte| match byte? {
+fn count_zeros(rest: impl BufRead) -> Result<u64, ArchiveError> {
+    rest.bytes().try_fold(0, |count, byte| match byte? {
         0 => Ok(count + 1),
         _ => Err(ArchiveError::Damaged("it continues after its end")),
     })
