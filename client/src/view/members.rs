@@ -24,7 +24,7 @@ pub struct MemberView {
     pub address: String,
     /// The URL for clients, without a fingerprint.
     pub url: String,
-    /// `leader`, `follower` or `learner`.
+    /// `leader`, `follower`, `learner` or `standby`.
     pub role: String,
     /// `ok`, `joining` or `unreachable`.
     pub state: String,

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use handfast_client::{
-    AuditRecord, ConnectionView, DeadLetterGroup, GaugeView, MembersView, RemoteQueueView, RemoteView, ResourceView,
-    Stall, SubscriptionView, TransactionView,
+    AuditRecord, ConnectionView, DeadLetterGroup, GaugeView, MemberView, MembersView, RemoteQueueView, RemoteView,
+    ResourceView, Stall, SubscriptionView, TransactionView,
 };
 use handfast_protocol::{QueueName, Timestamp, show_byte_count};
 use handfast_queue::leader::limits::space_margin;
@@ -117,7 +117,7 @@ pub fn page(to: &'static str, named: impl Into<String>, headline: &'static str) 
 
 pub fn alerts(seen: &Observed) -> Vec<Alert> {
     let mut alerts: Vec<Alert> = in_doubt(seen).into_iter().collect();
-    alerts.extend(seen.cluster.as_ref().and_then(cluster));
+    alerts.extend(seen.cluster.iter().flat_map(cluster));
     alerts.extend(clock_alerts::alert(seen));
     alerts.extend(first_of(resources(seen), "resources have a problem", "resources"));
     alerts.extend(first_of(seen.remotes.iter().filter_map(remote), "remotes have a problem", "remotes"));
@@ -275,23 +275,36 @@ fn in_doubt(seen: &Observed) -> Option<Alert> {
     Some(Alert { urgency: Urgency::Now, title, text, remedy })
 }
 
-/// A cluster that would not survive another failure, or else a member that needs attention.
-fn cluster(view: &MembersView) -> Option<Alert> {
-    let remedy = page("topology", "", "View members");
-    if view.may_fail == 0 {
-        let text = format!("{} The next failure can stop the cluster.", sentence(&view.summary));
-        return Some(Alert { urgency: Urgency::Now, title: "The cluster has no redundancy".to_owned(), text, remedy });
-    }
-    let member = view
-        .members
-        .iter()
-        .find(|member| member.state == "unreachable" || member.state == "ok" && !member.problems.is_empty())?;
-    let name = visible(&member.name);
-    let (title, text) = match member.state.as_str() {
-        "ok" => (format!("The member {name} has a problem"), sentence(&member.problems.join("; "))),
-        _ => (format!("The member {name} is unreachable"), "The cluster continues without it.".to_owned()),
+/// A cluster that would not survive another failure, or else a member that needs attention. Standbys are reported
+/// separately, and a single server with standbys needs no redundancy.
+fn cluster(view: &MembersView) -> Vec<Alert> {
+    let (standbys, others): (Vec<&MemberView>, Vec<&MemberView>) =
+        view.members.iter().partition(|member| member.role == "standby");
+    let main_site = if view.may_fail == 0 && (others.len() > 1 || standbys.is_empty()) {
+        Some(Alert {
+            urgency: Urgency::Now,
+            title: "The cluster has no redundancy".to_owned(),
+            text: format!("{} The next failure can stop the cluster.", sentence(&view.summary)),
+            remedy: page("topology", "", "View members"),
+        })
+    } else {
+        others.into_iter().find_map(member)
     };
-    Some(Alert { urgency: Urgency::Soon, title, text, remedy })
+    main_site.into_iter().chain(standbys.into_iter().filter_map(member)).collect()
+}
+
+fn member(view: &MemberView) -> Option<Alert> {
+    let (kind, consequence) = match view.role.as_str() {
+        "standby" => ("standby", "Work that it lacks would be lost with the main site."),
+        _ => ("member", "The cluster continues without it."),
+    };
+    let (state, text) = match view.state.as_str() {
+        "unreachable" => ("is unreachable", consequence.to_owned()),
+        "ok" if !view.problems.is_empty() => ("has a problem", sentence(&view.problems.join("; "))),
+        _ => return None,
+    };
+    let title = format!("The {kind} {} {state}", visible(&view.name));
+    Some(Alert { urgency: Urgency::Soon, title, text, remedy: page("topology", "", "View members") })
 }
 
 fn resources(seen: &Observed) -> impl Iterator<Item = Alert> {

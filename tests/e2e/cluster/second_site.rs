@@ -132,6 +132,7 @@ fn p154_a_distant_standby_never_votes_and_its_promotion_locks_out_the_old_site()
     cluster[0].run_all(&["queue create orders", &format!("resource add shop --postgres {}", postgres.url())]);
     let mut standby = add_distant_standby(&cluster);
     assert!(cluster[0].run_line("member lead z").refused(1).contains("it is a standby"));
+    assert!(!cluster[0].run_line("status").ok().contains("no redundancy"));
     cluster.grow();
     assert_eq!(cluster.list()[3]["role"], "standby");
 
@@ -149,6 +150,10 @@ fn p154_a_distant_standby_never_votes_and_its_promotion_locks_out_the_old_site()
     cluster.until("the leader uses the database", || leader.run_line("resource test shop").code == Some(0));
 
     standby.kill();
+    cluster.until("the status names both problems", || {
+        let status = leader.run_line("status");
+        status.text().contains("no redundancy") && status.text().contains("standby z is unreachable")
+    });
     standby.run_line("member recover --data data --yes").done();
     let promoted = standby.restart_with(&[]);
     until("the database is adopted", || promoted.run_line("resource adopt shop").code == Some(0));
