@@ -150,7 +150,7 @@ impl Args {
                 show_key(output, &name, &made)?;
             }
             Action::List => {
-                let records: Vec<UserRecord> = handfast.users().await?.into_iter().map(UserRecord::from).collect();
+                let records = UserRecord::list(handfast.users().await?, &handfast.issuers().await?);
                 match output {
                     OutputFormat::Json => print_list(output, &records, &[])?,
                     OutputFormat::Text => {

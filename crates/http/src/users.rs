@@ -74,11 +74,12 @@ fn key_created(user: &str, made: &MadeKey) -> Response {
 )]
 pub async fn list(caller: Caller, Parameters(pagination): Parameters<Pagination>) -> Result<Response, Problem> {
     let limit = pagination.limit()? as usize;
-    let mut views = caller.client().await?.users().await?;
+    let client = caller.client().await?;
+    let (mut views, issuers) = (client.users().await?, client.issuers().await?);
     views.retain(|view| pagination.after.as_ref().is_none_or(|after| view.name > *after));
     views.sort_unstable_by(|one, other| one.name.cmp(&other.name));
     let next = (views.len() > limit).then(|| pagination.next(views[limit - 1].name.clone()));
-    let records: Vec<UserRecord> = views.into_iter().take(limit).map(UserRecord::from).collect();
+    let records = UserRecord::list(views.into_iter().take(limit), &issuers);
     Ok(page(&records, next))
 }
 

@@ -1,6 +1,8 @@
 //! JSON records for users, groups, API keys and permissions, and the results of changing them.
 
-use handfast_client::{MadeKey, RightsOn, RightsView, UserKeyView, UserView};
+use std::collections::BTreeMap;
+
+use handfast_client::{IssuerView, MadeKey, RightsOn, RightsView, UserKeyView, UserView};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -39,6 +41,23 @@ impl From<UserView> for UserRecord {
 }
 
 impl UserRecord {
+    /// Adds the groups that users have from an identity provider. A [`UserView`] has only the permanent memberships,
+    /// which definitions export.
+    pub fn list(views: impl IntoIterator<Item = UserView>, issuers: &[IssuerView]) -> Vec<UserRecord> {
+        let accounts = issuers.iter().flat_map(|issuer| &issuer.accounts);
+        let mapped: BTreeMap<&str, &[String]> =
+            accounts.map(|account| (account.user.as_str(), account.groups.as_slice())).collect();
+        let record = |mut view: UserView| {
+            for group in mapped.get(view.name.as_str()).copied().unwrap_or_default() {
+                if !view.groups.contains(group) {
+                    view.groups.push(group.clone());
+                }
+            }
+            UserRecord::from(view)
+        };
+        views.into_iter().map(record).collect()
+    }
+
     pub fn name(&self) -> &str {
         &self.name
     }

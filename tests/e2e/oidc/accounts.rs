@@ -29,6 +29,11 @@ fn s32_s33_a_mapped_group_creates_a_user_who_follows_its_tokens() {
         assert!(server.run_line(line).refused(1).contains("the identity provider manages"), "{line}");
     }
     assert!(ask(&server, &ann, "GET /user?name=staff:bob_shop").body.contains("clerks"));
+    for users in [server.run_line("user list --output json").json(), ask(&server, &ann, "GET /v1/users").json()] {
+        let bob = users.as_array().unwrap().iter().find(|user| user["name"] == "staff:bob_shop").unwrap();
+        assert_eq!(bob["groups"], json!(["clerks"]));
+    }
+    assert!(!server.run_line("definitions export").ok().contains(r#"groups = ["clerks"]"#));
     let logins = server.run_line("audit --action user.oidc-login --output json").json();
     assert_eq!(each(&logins, "detail").len(), 5);
     assert!(each(&logins, "detail").contains(&"issuer: staff; subject: 8; values: /shop -> guest"));
