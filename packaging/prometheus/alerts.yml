@@ -87,6 +87,13 @@ groups:
           summary: A user's key on {{ $labels.instance }} expires within a week, or has expired
           description: >-
             `handfast user list` shows the key. Create a new one with `handfast user key NAME`, and remove the old one.
+      - alert: HandfastIssuerFailing
+        expr: handfast_issuers_failing > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Server {{ $labels.instance }} cannot fetch the signing keys of an identity provider
+          description: Tokens with a new signing key are refused meanwhile. The server's log gives the cause.
   - name: handfast-messages
     rules:
       - alert: HandfastMessageHeld

@@ -106,13 +106,14 @@ tests:
           - {labels: '{alertname="HandfastNoRedundancy"}', value: 1}
           - {labels: '{alertname="HandfastMemberProblem", member="b"}', value: 1}
 
-  - name: a certificate and a key expire in 20 and 7 days
+  - name: a certificate and a key expire in 20 and 7 days, and an identity provider fails
     interval: 1m
     input_series:
       - {series: up, values: 1+0x70}
       - {series: handfast_build_info, values: 1+0x70}
       - {series: handfast_certificate_ends_seconds, values: 1728000+0x70}
       - {series: handfast_key_ends_seconds, values: 604800+0x70}
+      - {series: handfast_issuers_failing, values: 0+0x54 1+0x15}
     promql_expr_test:
       - {expr: *firing, eval_time: 60m, exp_samples: []}
       - expr: *firing
@@ -120,6 +121,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="HandfastCertificateExpires"}', value: 1}
           - {labels: '{alertname="HandfastKeyExpires"}', value: 1}
+          - {labels: '{alertname="HandfastIssuerFailing"}', value: 1}
 
   - name: a server runs out of resources after 20 minutes
     interval: 1m
