@@ -5,6 +5,7 @@ They are at `localhost` and the console is at 127.0.0.1, so that a browser treat
 
 import json
 import os
+import signal
 import socket
 import ssl
 import subprocess
@@ -50,12 +51,17 @@ class Provider(ABC):
         self.opener = build_opener(ProxyHandler({}), HTTPSHandler(context=ssl.create_default_context(cafile=self.ca)))
 
     def start(self) -> None:
-        self.process = subprocess.Popen(self.command(), cwd=self.directory)
+        self.process = subprocess.Popen(self.command(), cwd=self.directory, start_new_session=True)
         until("the provider starts", lambda: self.process.poll() is not None or self.token())
         assert self.process.poll() is None
 
+    def send_signal(self, number: signal.Signals) -> None:
+        """Signals the whole process group, because Keycloak's script runs Java as its child."""
+        os.killpg(self.process.pid, number)
+
     def stop(self) -> None:
-        self.process.kill()
+        with suppress(ProcessLookupError):
+            self.send_signal(signal.SIGKILL)
         self.process.wait()
 
     def token(self) -> str:

@@ -144,13 +144,13 @@ def test_workers_lose_nothing(cluster: Cluster, provider: Provider, token_file: 
     until("the file has a token of the new key", lambda: not token_file.read_text().startswith(old_header))
     until("all members have the new key", lambda: cluster.status_with(token_file.read_text()) == {200})
 
-    provider.process.send_signal(signal.SIGSTOP)
+    provider.send_signal(signal.SIGSTOP)
     cluster.members.pop(cluster.with_role("leader")[0]).kill()
     until("the last token expires", lambda: cluster.status_with(token_file.read_text()) == {401})
     until("another member leads", done)
     if os.environ.get("HANDFAST_NIGHTLY"):
         until("the sessions close", lambda: all("staff:" not in it["user"] for it in cluster.run("connection list")))
-    provider.process.send_signal(signal.SIGCONT)
+    provider.send_signal(signal.SIGCONT)
 
     cluster.run("queue set orders --max-rate 100000/s")
     until("the workers finish", lambda: done() + cluster.run("queue show dead-letter")["messages"] >= len(bodies))
