@@ -84,9 +84,9 @@ class Issuer:
         document = {"issuer": self.url, "jwks_uri": f"{self.url}/keys", "keys": [key]}
         threading.Thread(target=self._server.serve_forever, args=[0.05], daemon=True).start()
 
-    def token(self, accepted_for: int) -> str:
+    def token(self, accepted_for: int, audience: str = "handfast") -> str:
         """A token of the subject `shop`, which the server accepts for so many seconds from now."""
-        claims = {"iss": self.url, "sub": "shop", "aud": "handfast", "exp": int(time.time()) + accepted_for - LEEWAY}
+        claims = {"iss": self.url, "sub": "shop", "aud": audience, "exp": int(time.time()) + accepted_for - LEEWAY}
         signed = ".".join(_base64(json.dumps(part).encode()) for part in ({"alg": "RS256", "kid": "1"}, claims))
         return f"{signed}.{_base64(_openssl(self._path, 'dgst -sha256 -sign issuer.key', signed.encode()))}"
 

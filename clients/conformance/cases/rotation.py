@@ -55,9 +55,11 @@ def test_the_last_accepted_key_bridges_a_rotation(
         secure.run("user", "remove", old)
         assert reconnect(hf, gate, orders) is None
         secure.run("user", "remove", new)
+        replace(file, "e30.e30.e30")  # A token without an algorithm.
         error = reconnect(hf, gate, orders)
         assert error
         assert (error.kind, error.is_retryable) == ("refused", False)
+        assert "algorithm" in error.text
 
 
 def test_a_new_authority_takes_the_place_of_the_old_one(driver: Driver, tmp_path: Path) -> None:
@@ -92,6 +94,26 @@ def test_an_expired_token_in_a_file_is_waited_out_and_the_next_ones_reach_the_se
         eventually(lambda: renewed.encode() in b"".join(gate.requests))
         tx.commit()
     assert orders.texts() == ["order"]
+
+
+@pytest.mark.nightly
+def test_the_expiry_of_the_previous_token_does_not_hide_the_refusal_of_the_current_one(
+    driver: Driver, issuer: Issuer, gate: Proxy, orders: Queue, tmp_path: Path
+) -> None:
+    file, seconds = tmp_path / "token", 8
+    with Driver(driver.command, HANDFAST_KEY_FILE=str(file)) as shop:
+        shop.call("hello")
+        replace(file, issuer.token(seconds))
+        hf = shop.connect(gate.url)
+        assert hf.poll(orders) == []
+        replace(file, issuer.token(300, audience="other"))
+        time.sleep(seconds)
+        error = reconnect(hf, gate, orders)
+        assert error
+        assert error.is_retryable
+        assert "audience" in error.text
+        replace(file, issuer.token(300))
+        eventually(lambda: reconnect(hf, gate, orders) is None)
 
 
 @pytest.mark.nightly

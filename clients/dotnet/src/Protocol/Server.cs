@@ -244,10 +244,23 @@ internal sealed class Server
         {
             return await ConnectAsync(current, token).ConfigureAwait(false);
         }
-        catch (RefusedException) when (accepted is not null && accepted != current)
+        catch (RefusedException refused) when (accepted is not null && accepted != current)
         {
             // A new key may reach its file before the server knows it (S41).
-            return await ConnectAsync(accepted, token).ConfigureAwait(false);
+            try
+            {
+                return await ConnectAsync(accepted, token).ConfigureAwait(false);
+            }
+            catch (UnreachableException failure)
+            {
+                throw new UnreachableException($"{refused.Message}; with the previous key: {failure.Message}", refused);
+            }
+            catch (RefusedException)
+            {
+                // The refusal of the current key is the one to report.
+            }
+
+            throw;
         }
     }
 

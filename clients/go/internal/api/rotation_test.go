@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 )
@@ -24,6 +25,7 @@ func TestTheLastAcceptedKeyBridgesARotation(t *testing.T) {
 		key, renews := r.Header.Get("Authorization"), r.Header.Get("Handfast-Renews") == "1"
 		if key != known.Load() || renews != (key == "Bearer e1.2.3") {
 			w.WriteHeader(http.StatusUnauthorized)
+			_, _ = w.Write([]byte(`{"detail": "` + key + ` is unknown"}`))
 		}
 	}))
 	defer member.Close()
@@ -45,6 +47,12 @@ func TestTheLastAcceptedKeyBridgesARotation(t *testing.T) {
 		if _, err := server.Do(context.Background(), Request{}, nil); (err == nil) != step.isServed {
 			t.Errorf("%+v gives %v", step, err)
 		}
+	}
+	write(t, file, "wrong")
+	known.Store("Bearer other")
+	_, err = server.Do(context.Background(), Request{}, nil)
+	if err == nil || !strings.HasPrefix(err.Error(), "Bearer wrong is unknown") {
+		t.Errorf("two refused keys give %v", err)
 	}
 }
 

@@ -139,6 +139,13 @@ func (s *Server) ask(ctx context.Context, member string, request Request, result
 		if !errors.As(err, &problem) || problem.Status != http.StatusUnauthorized {
 			return header, err
 		}
+		refusal := problem.Detail
+		header, err = s.askWith(ctx, accepted, member, request, result)
+		if errors.As(err, &problem) &&
+			(problem.Status == http.StatusUnauthorized || problem.Status == http.StatusServiceUnavailable) {
+			problem.Detail = refusal + "; with the previous key: " + problem.Detail
+		}
+		return header, err
 	}
 	return s.askWith(ctx, accepted, member, request, result)
 }

@@ -1,5 +1,5 @@
 // Follows the keys and tokens that replace each other in HANDFAST_KEY_FILE (S41).
-import { Refused } from "../errors.js";
+import { Refused, Unreachable } from "../errors.js";
 import { accessKey, isToken } from "./secrets.js";
 
 const READ_INTERVAL = 1_000;
@@ -24,7 +24,12 @@ export class RotatingKey {
       return opened;
     } catch (error) {
       if (error instanceof Refused && accepted && accepted !== current) {
-        return open(accepted, isToken(accepted));
+        return open(accepted, isToken(accepted)).catch((failure: unknown) => {
+          if (failure instanceof Unreachable) {
+            throw new Unreachable(`${error.message}; with the previous key: ${failure.message}`, { cause: error });
+          }
+          throw failure instanceof Refused ? error : failure;
+        });
       }
       throw error;
     }

@@ -231,10 +231,19 @@ class Server:
             current = accepted  # The file may be half written.
         if not accepted or current == accepted:
             return await self._connect(current)
-        first, second = (current, accepted) if is_renewable(accepted) else (accepted, current)
-        with contextlib.suppress(Refused):
-            return await self._connect(first)
-        return await self._connect(second)
+        if not is_renewable(accepted):
+            with contextlib.suppress(Refused):
+                return await self._connect(accepted)
+            return await self._connect(current)
+        try:
+            return await self._connect(current)
+        except Refused as refused:
+            try:
+                return await self._connect(accepted)
+            except Refused:
+                raise refused from None
+            except Unreachable as error:
+                raise Unreachable(f"{refused}; with the previous key: {error}") from refused
 
     async def _connect(self, key: str) -> Session:
         if not re.fullmatch("[!-~]*", key):

@@ -222,7 +222,14 @@ final class Server {
                 throw refused;
             }
             // A new key may reach its file before the server knows it (S41).
-            return connect(accepted);
+            try {
+                return connect(accepted);
+            } catch (RefusedException alsoRefused) {
+                throw refused;
+            } catch (UnreachableException failure) {
+                String text = refused.getMessage() + "; with the previous key: " + failure.getMessage();
+                throw new UnreachableException(text, refused);
+            }
         }
     }
 
