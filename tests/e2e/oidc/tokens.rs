@@ -26,6 +26,12 @@ fn s34_only_a_current_access_token_for_this_server_is_accepted() {
         assert!(Run::of(server.command(&["queue", "list"]).env("HANDFAST_KEY", token)).ok().contains("orders"));
     }
     let expired = claims(json!({"exp": now() - 61}));
+    let of_other_key = other.token_with(&json!({"kid": provider.key_id()}), &json!({"iss": provider.url}));
+    let fetches = provider.fetches.load(Ordering::Relaxed);
+    until("the server looks for a new key with that ID", || {
+        ask(&server, &of_other_key, LIST).refused(401);
+        provider.fetches.load(Ordering::Relaxed) > fetches
+    });
     for (token, words) in [
         (expired.clone(), "expired at"),
         (header(json!({"alg": "none"})), "algorithm"),
@@ -46,7 +52,7 @@ fn s34_only_a_current_access_token_for_this_server_is_accepted() {
         (claims(json!({"sub": "8", "preferred_username": "ann"})), "has no user"),
         (claims(json!({"padding": "x".repeat(9_300)})), "12 KiB"),
         (other.token(&json!({})), "has no user"),
-        (other.token_with(&json!({"kid": provider.key_id()}), &json!({"iss": provider.url})), "signature"),
+        (of_other_key, "signature"),
         ("a.b.c.d.e".to_owned(), "not a signed"),
     ] {
         let (_, detail) = ask(&server, &token, LIST).refused(401);

@@ -68,7 +68,8 @@ impl Authenticator {
         let with =
             |found: Option<Arc<Discovered>>| token.verify(&found.ok_or(TokenError::UnknownKey)?.keys, self.now());
         match with(self.providers.cached(settings)) {
-            Err(TokenError::UnknownKey) => with(self.providers.refreshed(settings).await),
+            // Some providers give a new key the ID of the old one.
+            Err(TokenError::UnknownKey | TokenError::Signature) => with(self.providers.refreshed(settings).await),
             result => result,
         }
     }
