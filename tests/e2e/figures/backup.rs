@@ -42,12 +42,13 @@ fn nightly_a_backup_takes_little_memory_and_leaves_senders_their_rate() {
     let [backup, restore] = [backup, restore].map(|process| std::thread::spawn(|| peak_memory(process)));
     let memory = [backup.join().unwrap(), restore.join().unwrap(), server.peak_memory().saturating_sub(before)];
     let [backup, restore, extra] = memory.map(|bytes| bytes / MIB);
-    println!("{} MiB backed up and restored in {:.1?}", 4 * count, began.elapsed());
+    let duration = began.elapsed();
+    println!("{} MiB backed up and restored in {duration:.1?}", 4 * count);
     println!("memory: backup {backup} MiB, restore {restore} MiB, the server {extra} MiB more than before");
     assert!(memory.iter().all(|bytes| *bytes <= EXTRA_MEMORY_MAX));
     assert_eq!(Server::start_on(measured, directory).queue("films")["messages"], count);
 
-    let [alone, beside] = [false, true].map(|with_backups| send_rate(&server, with_backups));
+    let [alone, beside] = [false, true].map(|with_backups| send_rate(&server, with_backups, duration));
     println!("sends a second: {alone:.0} alone, {beside:.0} during a backup ({:.0}%)", 100.0 * beside / alone);
 }
 
@@ -66,9 +67,10 @@ fn peak_memory(mut process: Child) -> u64 {
     peak
 }
 
-fn send_rate(server: &Server, with_backups: bool) -> f64 {
+fn send_rate(server: &Server, with_backups: bool, duration: Duration) -> f64 {
     until_idle(server);
-    let mut bench = Running::start(&mut command(server, "bench send --seconds 4 --output json"));
+    let line = format!("bench send --seconds {} --output json", duration.as_secs().clamp(4, 45));
+    let mut bench = Running::start(&mut command(server, &line));
     while with_backups && bench.is_running() {
         let mut backup = command(server, "backup -").stdout(Stdio::null()).spawn().unwrap();
         while bench.is_running() && backup.try_wait().unwrap().is_none() {
