@@ -65,11 +65,13 @@ impl Transaction {
         done
     }
 
-    /// Whether [`Self::pipeline`] may take it. Only at PostgreSQL does an error stop the statements that follow.
+    /// Whether [`Self::pipeline`] may take it. Only these databases skip the statements that follow an error.
     #[doc(hidden)]
     pub fn can_pipeline(&mut self) -> bool {
-        let is_postgres = self.joining.as_ref().is_some_and(|last| last.kind == ResourceKind::PostgresMarker);
-        is_postgres && self.branches.is_empty() && self.has_go()
+        let kind = self.joining.as_ref().map(|last| last.kind);
+        matches!(kind, Some(ResourceKind::PostgresMarker | ResourceKind::MysqlMarker))
+            && self.branches.is_empty()
+            && self.has_go()
     }
 
     /// Takes the first of these transactions, for which [`Self::can_pipeline`] must hold, as described at

@@ -235,7 +235,8 @@ impl DatabaseBranch for MysqlBranch {
     }
 
     async fn run(&mut self, statements: &[Bound<'_>], time: Time) -> Result<(), Stopped> {
-        self.run_alone(statements, time).await.map(drop)
+        self.run_alone(statements, time).await?;
+        self.prepare_names().await
     }
 
     async fn run_for_rows(&mut self, statements: &[Bound<'_>], time: Time, rows: &mut JsonRows) -> Result<(), Stopped> {

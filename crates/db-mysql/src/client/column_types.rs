@@ -80,6 +80,17 @@ impl ColumnTypes {
         was_incomplete
     }
 
+    /// Whether the statement needs neither [`Self::look_up`] before it nor [`Self::has_cut_wrongly`] after it.
+    pub fn suffice_for(&self, Bound { statement, values }: &Bound<'_>) -> bool {
+        statement.places.iter().all(|place| {
+            place.context.column.as_ref().is_none_or(|(_, source)| match self.get(source) {
+                Some(ColumnType::Date | ColumnType::Time) => !is_timestamp(&values[place.parameter]),
+                Some(_) => true,
+                None => self.found.contains_key(&TypeQuery::of(source)),
+            })
+        })
+    }
+
     /// Whether a part of a time was dropped for a column that has another type now (P149). The statements have run, so
     /// their locks keep the tables as they are.
     pub async fn has_cut_wrongly(&mut self, conn: &mut Conn, statements: &[Bound<'_>]) -> Result<bool, Error> {

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use handfast_db::limits::{DATABASE_COMMIT_WITHIN, DATABASE_CONNECT_WITHIN, FILED_USER_AGE_MAX, STATEMENTS_KEPT_MAX};
-use handfast_db::{Buffers, Idle, JoinError, Secrets};
+use handfast_db::limits::{DATABASE_COMMIT_WITHIN, DATABASE_CONNECT_WITHIN, FILED_USER_AGE_MAX, PIPELINE_BYTES_MAX, STATEMENTS_KEPT_MAX};
+use handfast_db::{Bound, Buffers, Idle, JoinError, Secrets};
 use handfast_protocol::{GlobalId, Resource, marker};
 use mysql_async::consts::StatusFlags;
 use mysql_async::prelude::Queryable;
@@ -20,6 +20,7 @@ use crate::connect::{ConnectError, connect, is_mariadb};
 use crate::limits::{IDLE_AGE_MAX, KILL_CONNECTIONS_MAX};
 use crate::recipe::RECIPE;
 use crate::run::{Run, run};
+use crate::values;
 
 #[derive(Debug)]
 pub struct MysqlConnection {
@@ -206,6 +207,21 @@ impl MysqlConnection {
 
     pub async fn run(&mut self, sql: &str) -> Run {
         run(&mut self.conn, sql).await
+    }
+
+    /// The text that executes the statement in a pipeline, unless it has to run alone.
+    pub fn execution(&mut self, bound: &Bound<'_>) -> Option<String> {
+        let bytes_max = self.pipeline_bytes_max();
+        if bound.bytes() >= bytes_max {
+            return None;
+        }
+        let (sql, given) = values::query(bound, |source| self.column_types.get(source)).ok()?;
+        self.named.execution(sql, &given).filter(|execution| execution.len() < bytes_max)
+    }
+
+    /// A pipeline's query may reach twice this size.
+    pub fn pipeline_bytes_max(&self) -> usize {
+        PIPELINE_BYTES_MAX.min(self.packet_max / 4)
     }
 
     pub fn resource(&self) -> &Arc<Resource> {

@@ -23,8 +23,8 @@ use crate::recipe::RECIPE;
 use crate::run::Run;
 
 /// The place of the marker row's statement in the last message, and of the commit.
-const MARK: usize = 2;
-const COMMIT: usize = 3;
+pub(super) const MARK: usize = 2;
+pub(super) const COMMIT: usize = 3;
 
 /// A branch whose work is done.
 #[derive(Debug)]

@@ -7,6 +7,7 @@ mod column_types;
 mod connection;
 mod end;
 mod pipeline;
+mod pipelined_commits;
 mod pool;
 mod prepare;
 

@@ -6,8 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use handfast_db::Fault;
 use handfast_db::limits::STATEMENTS_KEPT_MAX;
+use handfast_db::sql::{Dialect, Nature, check};
+use handfast_db::{Bound, Fault};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error, Value};
 
@@ -17,18 +18,31 @@ use crate::fault::{StatementStage, of_mysql};
 const IS_SUPPORTED: &str =
     "SELECT VERSION() LIKE '%MariaDB%' AND NOT FIND_IN_SET('EMPTY_STRING_IS_NULL', @@SESSION.sql_mode)";
 
+const IS_TRANSACTIONAL: &str = "SELECT COUNT(*) = 0 FROM information_schema.TABLES \
+    WHERE TABLE_SCHEMA = DATABASE() AND ENGINE <> 'InnoDB'";
+
 /// The statements that a session has prepared by name.
 #[derive(Debug, Default)]
 pub struct NamedStatements {
     /// The name for each SQL text, or `None` if the server has refused it.
     names: BTreeMap<String, Option<String>>,
+    /// The texts for which [`Self::execution`] has found no name since the last [`Self::prepare`].
+    unnamed: BTreeSet<String>,
     is_supported: Option<bool>,
+    /// Whether the database had only InnoDB tables when the first statement was prepared.
+    pub is_transactional: bool,
 }
 
 impl NamedStatements {
     /// The text that executes the statement. Returns `None` if it has no name, or if a value has no exact literal.
-    pub fn execution(&self, sql: &str, given: &[Value]) -> Option<String> {
-        let mut text = format!("EXECUTE {}", self.names.get(sql)?.as_ref()?);
+    pub fn execution(&mut self, sql: String, given: &[Value]) -> Option<String> {
+        let Some(name) = self.names.get(&sql) else {
+            if self.is_supported != Some(false) && self.names.len() + self.unnamed.len() < STATEMENTS_KEPT_MAX {
+                self.unnamed.insert(sql);
+            }
+            return None;
+        };
+        let mut text = format!("EXECUTE {}", name.as_ref()?);
         for (index, value) in given.iter().enumerate() {
             text.push_str(if index == 0 { " USING " } else { ", " });
             match value {
@@ -44,18 +58,16 @@ impl NamedStatements {
         Some(text)
     }
 
-    /// Prepares the statements that have no name yet, as far as there is room. It returns only errors after which the
-    /// transaction may be gone.
-    pub async fn prepare(&mut self, conn: &mut Conn, statements: BTreeSet<String>) -> Result<(), Error> {
-        for sql in statements {
+    /// Prepares the statements that have lacked a name. It returns only errors after which the transaction may be gone.
+    pub async fn prepare(&mut self, conn: &mut Conn) -> Result<(), Error> {
+        for sql in std::mem::take(&mut self.unnamed) {
             if self.is_supported.is_none() {
                 self.is_supported = conn.query_first(IS_SUPPORTED).await?;
+                self.is_transactional =
+                    self.is_supported == Some(true) && conn.query_first(IS_TRANSACTIONAL).await? == Some(true);
             }
-            if self.is_supported != Some(true) || self.names.len() >= STATEMENTS_KEPT_MAX {
+            if self.is_supported != Some(true) {
                 break;
-            }
-            if self.names.contains_key(&sql) {
-                continue;
             }
             let name = format!("handfast_{}", self.names.len());
             let mut prepare = format!("PREPARE {name} FROM ");
@@ -69,6 +81,11 @@ impl NamedStatements {
         }
         Ok(())
     }
+}
+
+/// Whether the statement may do more than read and write rows.
+pub fn is_command(bound: &Bound<'_>) -> bool {
+    check(Dialect::Mysql, &bound.statement.sql) != Ok(Nature::Rows)
 }
 
 /// The server has reached `max_prepared_stmt_count`.

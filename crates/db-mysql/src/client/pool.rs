@@ -4,14 +4,15 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use handfast_db::limits::DATABASE_CONNECT_WITHIN;
-use handfast_db::{ConnectionPool, DatabaseBranch, IdleConnections, JoinError, Joining};
-use handfast_protocol::Resource;
+use handfast_db::{Bound, ConnectionPool, DatabaseBranch, IdleConnections, JoinError, Joining, PipelinedCommits};
+use handfast_protocol::{GlobalId, Resource};
 use mysql_async::Conn;
 use tokio::sync::oneshot;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::branch::MysqlBranch;
 use super::connection::MysqlConnection;
+use super::pipelined_commits::Commits;
 
 #[derive(Debug, Default)]
 pub struct MysqlPool {
@@ -43,6 +44,21 @@ impl ConnectionPool for MysqlPool {
     async fn is_healthy(&self, resource: &Arc<Resource>) -> bool {
         // Close the connection immediately, because every failed message may cause this check.
         MysqlConnection::connect(resource).await.is_ok()
+    }
+
+    fn pipeline<'a>(
+        self: Arc<Self>,
+        resource: &Resource,
+        transactions: Vec<(GlobalId, Vec<Bound<'a>>)>,
+        until: Instant,
+    ) -> Option<PipelinedCommits<'a>> {
+        let mut connection = self.idle.take(resource)?;
+        let commits = Commits::fitting(&mut connection, &transactions, until);
+        if commits.count() < 2 {
+            self.idle.put(connection);
+            return None;
+        }
+        Some(PipelinedCommits { count: commits.count(), decisions: Box::pin(commits.run(self, connection, until)) })
     }
 }
 

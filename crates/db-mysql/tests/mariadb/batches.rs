@@ -6,7 +6,7 @@ use handfast_db_mysql::MysqlBranch;
 use crate::client::{World, run_batch};
 
 /// The number of statements that the session has pipelined. `None` at MySQL, which gets no pipeline.
-async fn pipelined(branch: &mut MysqlBranch) -> Option<usize> {
+pub async fn pipelined(branch: &mut MysqlBranch) -> Option<usize> {
     let version: String = branch.exec_first("SELECT VERSION()", ()).await.unwrap()?;
     let status = branch.exec_first::<(String, usize)>("SHOW SESSION STATUS LIKE 'Com_execute_sql'", ());
     status.await.unwrap().map(|(_, count)| count).filter(|_| version.contains("MariaDB"))

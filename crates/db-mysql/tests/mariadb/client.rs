@@ -24,7 +24,7 @@ use crate::world::{IDENTITY, MysqlClient, add, secrets};
 pub struct World {
     pub client: MysqlClient,
     pub resource: Arc<Resource>,
-    pool: Arc<dyn ConnectionPool>,
+    pub pool: Arc<dyn ConnectionPool>,
 }
 
 impl World {

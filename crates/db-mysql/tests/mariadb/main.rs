@@ -4,6 +4,7 @@
 
 mod balancer;
 mod batches;
+mod chains;
 mod client;
 mod coordinator;
 mod two_phase;

@@ -3,8 +3,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use handfast_db::limits::PIPELINE_BYTES_MAX;
-use handfast_db::sql::{Dialect, Nature, check};
 use handfast_db::{Bound, DatabaseBranch, Fault, Stopped, Time};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Error, Params, Row};
@@ -14,6 +12,7 @@ use super::{MysqlBranch, MysqlStatementError};
 use crate::client::auto_increment::exhausted;
 use crate::client::blocked::{WAITS_BEGUN, watch_for_locks};
 use crate::client::connection::MysqlConnection;
+use crate::client::pipeline::is_command;
 use crate::fault::{NO_PARTITION, StatementStage, is_statement_error, of_mysql};
 use crate::run::read;
 use crate::values::{self, Unfit};
@@ -85,15 +84,9 @@ impl MysqlBranch {
             return self.run_all(statements, time).await.map(drop);
         }
         self.start(statements, time).await?;
-        // A query can reach twice this size.
-        let bytes_max = PIPELINE_BYTES_MAX.min(self.connection().packet_max / 4);
-        let (mut unsent, mut unnamed) = (String::new(), BTreeSet::new());
+        let (mut unsent, bytes_max) = (String::new(), self.connection().pipeline_bytes_max());
         for bound in statements {
-            let MysqlConnection { column_types, named, .. } = self.connection();
-            let query = Some(bound).filter(|bound| bound.bytes() < bytes_max);
-            let query = query.and_then(|bound| values::query(bound, |source| column_types.get(source)).ok());
-            let execution = query.as_ref().and_then(|(sql, given)| named.execution(sql, given));
-            if let Some(execution) = execution.filter(|execution| execution.len() < bytes_max) {
+            if let Some(execution) = self.connection_mut().execution(bound) {
                 unsent.extend([if unsent.is_empty() { "" } else { ";" }, &execution]);
                 if unsent.len() >= bytes_max {
                     self.send(&mut unsent).await?;
@@ -101,14 +94,18 @@ impl MysqlBranch {
             } else {
                 self.send(&mut unsent).await?;
                 self.run_one(bound, time).await?;
-                unnamed.extend(query.map(|(sql, _)| sql));
             }
         }
         self.send(&mut unsent).await?;
         self.check_types(statements).await?;
+        self.prepare_names().await
+    }
+
+    /// A session can prepare a statement that writes only inside a transaction.
+    pub(super) async fn prepare_names(&mut self) -> Result<(), Stopped> {
         self.is_running = true;
         let MysqlConnection { conn, named, .. } = self.connection_mut();
-        let prepared = named.prepare(conn, unnamed).await;
+        let prepared = named.prepare(conn).await;
         self.is_running = false;
         prepared.map_err(|cause| self.stopped_by(cause))
     }
@@ -221,9 +218,4 @@ impl MysqlBranch {
         let conn = &mut self.connection_mut().conn;
         refused != neutral && conn.prep(refused).await.is_err() && conn.prep(neutral).await.is_ok()
     }
-}
-
-/// Whether the statement may do more than read and write rows.
-fn is_command(bound: &Bound<'_>) -> bool {
-    check(Dialect::Mysql, &bound.statement.sql) != Ok(Nature::Rows)
 }
