@@ -12,12 +12,12 @@ use crate::trigger::{dead_letters, postgres, sqlite, summary, with_queues};
 const INSERT: [&str; 1] = ["insert into line (id, n) values (:id, :n)"];
 
 /// The table `line` must record the order of its rows, and refuse a negative `n`.
-fn keeps_order_around_bad_messages(server: &Server, recorded: impl Fn() -> String) {
+fn keeps_order_around_bad_messages(server: &Server, batch: usize, recorded: impl Fn() -> String) {
     let mut bodies = orders(200);
     let bad = [(90, r#"{"id":90,"n":-1}"#), (91, "tea"), (199, r#"{"id":199}"#)];
     bad.iter().for_each(|(index, body)| bodies[*index] = (*body).to_owned());
     send(server, &bodies);
-    write(server, "", &INSERT, SEND);
+    write(server, &format!("batch = {batch}"), &INSERT, SEND);
     assert_eq!(counts(&drain(server, "1")), summary(197, 3, 5));
     let good: Vec<usize> = (0..200).filter(|id| bad.iter().all(|(index, _)| index != id)).collect();
     assert_eq!(recorded(), good.iter().map(usize::to_string).collect::<Vec<_>>().join("\n"));
@@ -29,15 +29,21 @@ fn keeps_order_around_bad_messages(server: &Server, recorded: impl Fn() -> Strin
 fn each_message_has_its_own_transaction_and_its_place_at_postgres() {
     let table = "create table line (at serial, id int, n int check (n >= 0), txid bigint default txid_current())";
     let (server, database) = postgres::with_ledger(&[], table);
-    keeps_order_around_bad_messages(&server, || database.psql("select id from line order by at").unwrap());
+    keeps_order_around_bad_messages(&server, 1, || database.psql("select id from line order by at").unwrap());
     assert_eq!(database.psql("select count(distinct txid) from line").unwrap(), "197");
+}
+
+#[test]
+fn small_batches_keep_their_place_at_postgres() {
+    let (server, database) = postgres::with_ledger(&[], "create table line (at serial, id int, n int check (n >= 0))");
+    keeps_order_around_bad_messages(&server, 3, || database.psql("select id from line order by at").unwrap());
 }
 
 #[test]
 fn each_message_keeps_its_place_at_sqlite() {
     let (server, ledger) = sqlite::with_ledger("2", "create table line (id int, n int check (n >= 0))");
     let recorded = || sqlite::rows(&ledger, "select id || '' from line order by rowid").concat().join("\n");
-    keeps_order_around_bad_messages(&server, recorded);
+    keeps_order_around_bad_messages(&server, 1, recorded);
 }
 
 #[test]
@@ -45,7 +51,7 @@ fn each_message_keeps_its_place_at_mariadb() {
     let (server, database) = (with_queues("2"), MariadbServer::start(&[]).unwrap());
     database.sql("create table line (at serial, id int, n int check (n >= 0))").unwrap();
     server.run(&["resource", "add", "ledger", "--database", &database.url()]).done();
-    keeps_order_around_bad_messages(&server, || database.sql("select id from line order by at").unwrap());
+    keeps_order_around_bad_messages(&server, 1, || database.sql("select id from line order by at").unwrap());
 }
 
 #[test]

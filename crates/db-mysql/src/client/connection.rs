@@ -4,7 +4,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use handfast_db::limits::{DATABASE_COMMIT_WITHIN, DATABASE_CONNECT_WITHIN, FILED_USER_AGE_MAX, PIPELINE_BYTES_MAX, STATEMENTS_KEPT_MAX};
+use handfast_db::limits::{
+    DATABASE_COMMIT_WITHIN, DATABASE_CONNECT_WITHIN, FILED_USER_AGE_MAX, PIPELINE_BYTES_MAX, STATEMENTS_KEPT_MAX,
+};
 use handfast_db::{Bound, Buffers, Idle, JoinError, Secrets};
 use handfast_protocol::{GlobalId, Resource, marker};
 use mysql_async::consts::StatusFlags;

@@ -116,5 +116,8 @@ pub const COMPLETING_MAX: usize = 256;
 /// The most transactions that share a round trip to the database. The other half of a chain is prepared meanwhile.
 pub const PIPELINED_MAX: usize = PREFETCH_MAX / 2;
 
+/// The largest batch that shares a round trip with other transactions.
+pub const PIPELINED_BATCH_MAX: usize = 128;
+
 /// Their statements are cancelled after this time, so that a slow one does not delay the sends of its predecessors (C9).
 pub const PIPELINE_WITHIN: Duration = Duration::from_millis(250);

@@ -7,11 +7,12 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use handfast_client::{Follower, Prefetch, Received, Transaction};
 use handfast_db::Bound;
+use handfast_db::limits::PIPELINE_BYTES_MAX;
 use handfast_protocol::{GlobalId, ResourceKind};
 use tokio::time::Instant;
 
 use crate::runner::commit::Committing;
-use crate::runner::limits::{PIPELINE_WITHIN, PIPELINED_MAX};
+use crate::runner::limits::{PIPELINE_WITHIN, PIPELINED_BATCH_MAX, PIPELINED_MAX};
 use crate::runner::observer::{Reporter, WorkerStep};
 use crate::runner::opening::require_plaintext;
 use crate::runner::statements::{Mark, Statements};
@@ -31,8 +32,9 @@ struct Input<'a> {
 }
 
 impl Input<'_> {
-    fn bind(&self) -> Option<Vec<Bound<'_>>> {
-        let (mut body, mut bound) = (None, Vec::new());
+    /// Appends the message's statements to `bound`.
+    fn bind<'b>(&'b self, mut bound: Vec<Bound<'b>>) -> Option<Vec<Bound<'b>>> {
+        let mut body = None;
         if self.statements.parameters().next().is_some() {
             require_plaintext(self.message).ok()?;
             let json = self.converted.as_ref().map_or(&self.message.body[..], String::as_bytes);
@@ -48,8 +50,17 @@ impl Input<'_> {
         for step in [WorkerStep::Writes { resource, message }, WorkerStep::Wrote { resource, message }] {
             reporter.report(self.id, step);
         }
-        reporter.report(self.id, WorkerStep::Commits);
     }
+}
+
+fn bind<'b>(batch: &'b [Input<'_>]) -> Option<Vec<Bound<'b>>> {
+    batch.iter().try_fold(Vec::new(), |bound, input| input.bind(bound))
+}
+
+/// Whether two such transactions are likely to fit into one round trip. A larger batch would be bound in vain.
+fn is_small(batch: &[Received]) -> bool {
+    let bytes: usize = batch.iter().map(|message| message.body.len()).sum();
+    batch.len() == 1 || batch.len() <= PIPELINED_BATCH_MAX && bytes <= PIPELINE_BYTES_MAX / 2
 }
 
 impl Runner {
@@ -67,6 +78,7 @@ impl Runner {
         if count == 0 {
             return false;
         }
+        let messages = taken.iter().map(|sent| sent.messages.len()).sum::<usize>() / count;
         // All reports are queued before the session writes any, so that they share one write.
         // With an async closure here, an incremental build crashes rustc 1.95.
         let reports = join_all(taken.into_iter().map(|Follower { transaction, messages, .. }| async move {
@@ -74,7 +86,7 @@ impl Runner {
         }));
         let reports = if have_committed {
             chain.committed(count, started);
-            let each = Progress { messages: 1, elapsed: started.elapsed() / count as u32 };
+            let each = Progress { messages, elapsed: started.elapsed() / count as u32 };
             self.pace().measured(each, Instant::now().into_std());
             reports.await
         } else {
@@ -90,7 +102,7 @@ impl Runner {
         true
     }
 
-    /// Counts the first transactions that have `go`, and one message that is expected to succeed quickly. Their number
+    /// Counts the first transactions that have `go`, and messages that are expected to succeed quickly. Their number
     /// doubles with each pipeline, so little is bound in vain if the database takes none.
     fn count_ready(&self, worker: &Worker, chain: &mut Prefetch) -> usize {
         let is_usual = worker.returned.is_empty() && worker.connection == self.handfast.connection_number();
@@ -98,7 +110,8 @@ impl Runner {
             return 0;
         }
         let is_ready = |Follower { transaction, messages, .. }: &mut Follower| {
-            matches!(&messages[..], [message] if message.attempts == 0 && !self.suspects().has_any(&[message.id]))
+            is_small(messages)
+                && messages.iter().all(|message| message.attempts == 0 && !self.suspects().has_any(&[message.id]))
                 && transaction.can_pipeline()
         };
         let most = (2 * worker.pipelined).clamp(2, PIPELINED_MAX);
@@ -113,15 +126,20 @@ impl Runner {
         reporter: &Reporter,
     ) -> Option<(usize, bool)> {
         let last = taken.last()?.transaction.id();
-        let (transactions, inputs): (Vec<_>, Vec<_>) = taken
+        let (transactions, inputs): (Vec<_>, Vec<Vec<Input<'_>>>) = taken
             .iter_mut()
             .map_while(|Follower { transaction, messages, .. }| {
-                self.input(transaction.id(), &messages[0], reporter).map(|input| (transaction, input))
+                let (id, messages) = (transaction.id(), &*messages);
+                let batch: Option<Vec<_>> = messages.iter().map(|message| self.input(id, message, reporter)).collect();
+                Some((transaction, batch?))
             })
             .unzip();
-        let bound = transactions.into_iter().zip(inputs.iter().map_while(Input::bind)).collect();
+        let bound = transactions.into_iter().zip(inputs.iter().map_while(|batch| bind(batch))).collect();
         let (count, running) = Transaction::pipeline(bound, Instant::now() + PIPELINE_WITHIN.min(self.timeout))?;
-        inputs[..count].iter().for_each(|input| input.report(reporter));
+        for batch in &inputs[..count] {
+            batch.iter().for_each(|input| input.report(reporter));
+            reporter.report(batch[0].id, WorkerStep::Commits);
+        }
         let extending = async {
             // The database gets its first statements before the server's responses are handled.
             tokio::task::yield_now().await;
