@@ -48,10 +48,19 @@ fn each_message_keeps_its_place_at_sqlite() {
 
 #[test]
 fn each_message_keeps_its_place_at_mariadb() {
+    keeps_order_at_mariadb(1);
+}
+
+#[test]
+fn small_batches_keep_their_place_at_mariadb() {
+    keeps_order_at_mariadb(3);
+}
+
+fn keeps_order_at_mariadb(batch: usize) {
     let (server, database) = (with_queues("2"), MariadbServer::start(&[]).unwrap());
     database.sql("create table line (at serial, id int, n int check (n >= 0))").unwrap();
     server.run(&["resource", "add", "ledger", "--database", &database.url()]).done();
-    keeps_order_around_bad_messages(&server, 1, || database.sql("select id from line order by at").unwrap());
+    keeps_order_around_bad_messages(&server, batch, || database.sql("select id from line order by at").unwrap());
 }
 
 #[test]

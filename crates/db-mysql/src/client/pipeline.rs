@@ -18,8 +18,10 @@ use crate::fault::{StatementStage, of_mysql};
 const IS_SUPPORTED: &str =
     "SELECT VERSION() LIKE '%MariaDB%' AND NOT FIND_IN_SET('EMPTY_STRING_IS_NULL', @@SESSION.sql_mode)";
 
-const IS_TRANSACTIONAL: &str = "SELECT COUNT(*) = 0 FROM information_schema.TABLES \
-    WHERE TABLE_SCHEMA = DATABASE() AND ENGINE <> 'InnoDB'";
+/// A cancelled query runs again, which repeats rows in a table without transactions. A cancelled COMMIT also stops
+/// waiting for a semi-synchronous replica.
+const MAY_CANCEL: &str = "SELECT COUNT(*) = 0 AND @@GLOBAL.rpl_semi_sync_master_enabled = 0 \
+    FROM information_schema.TABLES WHERE TABLE_SCHEMA = DATABASE() AND ENGINE <> 'InnoDB'";
 
 /// The statements that a session has prepared by name.
 #[derive(Debug, Default)]
@@ -29,8 +31,8 @@ pub struct NamedStatements {
     /// The texts for which [`Self::execution`] has found no name since the last [`Self::prepare`].
     unnamed: BTreeSet<String>,
     is_supported: Option<bool>,
-    /// Whether the database had only InnoDB tables when the first statement was prepared.
-    pub is_transactional: bool,
+    /// Whether a slow query could be cancelled without harm when the first statement was prepared.
+    pub may_cancel: bool,
 }
 
 impl NamedStatements {
@@ -63,8 +65,7 @@ impl NamedStatements {
         for sql in std::mem::take(&mut self.unnamed) {
             if self.is_supported.is_none() {
                 self.is_supported = conn.query_first(IS_SUPPORTED).await?;
-                self.is_transactional =
-                    self.is_supported == Some(true) && conn.query_first(IS_TRANSACTIONAL).await? == Some(true);
+                self.may_cancel = self.is_supported == Some(true) && conn.query_first(MAY_CANCEL).await? == Some(true);
             }
             if self.is_supported != Some(true) {
                 break;

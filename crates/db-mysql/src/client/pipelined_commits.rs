@@ -36,8 +36,7 @@ impl Commits {
         until: Instant,
     ) -> Commits {
         let mut commits = Commits::default();
-        // A slow query is cancelled and runs again, which would repeat rows in a table without transactions.
-        if connection.has_called || !connection.named.is_transactional {
+        if connection.has_called || !connection.named.may_cancel {
             return commits;
         }
         connection.column_types.expire();

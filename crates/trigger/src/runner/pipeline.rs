@@ -1,6 +1,6 @@
 //! Sends the first transactions of a chain to the database in one round trip, while the server extends the chain. The
 //! database runs each only after its predecessor has committed (C4). A failure counts against no message: the first
-//! transaction that has rolled back runs again alone, and then shows the cause.
+//! message that has rolled back runs again alone, outside a pipeline, where a failure shows its cause.
 
 use std::sync::Arc;
 
@@ -90,6 +90,10 @@ impl Runner {
             self.pace().measured(each, Instant::now().into_std());
             reports.await
         } else {
+            // A deadlock of batches is cancelled before the database reports it.
+            if messages > 1 && started.elapsed() >= PIPELINE_WITHIN {
+                self.pace().conflicted(messages, started.elapsed(), Instant::now().into_std());
+            }
             tokio::join!(reports, self.end_chain(chain, 0, &reporter)).0
         };
         let mut failed = None;
