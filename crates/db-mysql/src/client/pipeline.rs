@@ -31,8 +31,8 @@ pub struct NamedStatements {
     /// The texts for which [`Self::execution`] has found no name since the last [`Self::prepare`].
     unnamed: BTreeSet<String>,
     is_supported: Option<bool>,
-    /// Whether a slow query could be cancelled without harm when the first statement was prepared.
-    pub may_cancel: bool,
+    /// The result of [`MAY_CANCEL`], which is known before any statement has a name.
+    pub may_cancel: Option<bool>,
 }
 
 impl NamedStatements {
@@ -65,10 +65,12 @@ impl NamedStatements {
         for sql in std::mem::take(&mut self.unnamed) {
             if self.is_supported.is_none() {
                 self.is_supported = conn.query_first(IS_SUPPORTED).await?;
-                self.may_cancel = self.is_supported == Some(true) && conn.query_first(MAY_CANCEL).await? == Some(true);
             }
             if self.is_supported != Some(true) {
                 break;
+            }
+            if self.may_cancel.is_none() {
+                self.may_cancel = conn.query_first(MAY_CANCEL).await?;
             }
             let name = format!("handfast_{}", self.names.len());
             let mut prepare = format!("PREPARE {name} FROM ");

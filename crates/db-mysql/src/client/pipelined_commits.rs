@@ -36,7 +36,7 @@ impl Commits {
         until: Instant,
     ) -> Commits {
         let mut commits = Commits::default();
-        if connection.has_called || !connection.named.may_cancel {
+        if connection.has_called || connection.named.may_cancel == Some(false) {
             return commits;
         }
         connection.column_types.expire();
