@@ -223,8 +223,6 @@ pub fn seen_outage(order: Order, seed: u64) -> Result<(), Violation> {
     world.consume(Duration::from_hours(2), seed, |_| Some(blames[seed as usize % 3].clone()));
     world.is_down = false;
     world.consume(Duration::from_mins(5), seed, |_| None);
-    // A consumer that blames its message asks for the retry delay, in which others may pass.
-    require(seed % 3 == 2 || world.committed.is_sorted(), "A8", || format!("{:?}", world.committed))?;
     world.judge(&[])
 }
 
@@ -241,6 +239,18 @@ pub fn restart(order: Order, seed: u64) -> Result<(), Violation> {
         }
     }
     world.consume(Duration::from_mins(1), seed, |_| None);
+    require(world.committed.is_sorted(), "A8", || format!("{:?}", world.committed))?;
+    world.judge(&[])
+}
+
+/// The database is down for half an hour, under one consumer that does not blame its messages.
+pub fn long_restart(order: Order, seed: u64) -> Result<(), Violation> {
+    let mut world = World::new(order, &[], MESSAGES);
+    let blame = if seed < 3 { outage() } else { Blame::Unknown { error: "closed".to_owned() } };
+    world.is_down = true;
+    world.consume(Duration::from_mins(30), seed, |_| Some(blame.clone()));
+    world.is_down = false;
+    world.consume(Duration::from_mins(5), seed, |_| None);
     require(world.committed.is_sorted(), "A8", || format!("{:?}", world.committed))?;
     world.judge(&[])
 }

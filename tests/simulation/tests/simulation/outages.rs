@@ -4,8 +4,8 @@
 
 use handfast_simulation::delivery::Violation;
 use handfast_simulation::outages::{
-    ORDERS, Order, bad_deployment, bad_message, blocked_thread, postponements, restart, restart_in_commit,
-    retries_in_order, seen_outage, unseen_outage,
+    ORDERS, Order, bad_deployment, bad_message, blocked_thread, long_restart, postponements, restart,
+    restart_in_commit, retries_in_order, seen_outage, unseen_outage,
 };
 
 /// Enough for each blame, before and after the delegation.
@@ -41,6 +41,7 @@ fn a_bad_message_blocks_no_unordered_queue_and_no_ordered_one_silently() {
 #[test]
 fn a_restart_of_the_database_reorders_nothing_for_a_lone_consumer() {
     in_each_order(restart);
+    in_each_order(long_restart);
     in_each_order(restart_in_commit);
 }
 
