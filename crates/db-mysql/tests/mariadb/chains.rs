@@ -44,7 +44,7 @@ async fn commit(world: &World, first: u64, days: &[&str], within: Duration) -> S
         assert!(matches!(finish(branch, 1_000).await.commit().await, Decision::Committed));
         world.client.run(&format!("DELETE FROM handfast_outcome WHERE gtrid = X'{}'", id(1_000).to_gtrid())).await;
     }
-    panic!("no transaction was taken")
+    String::new()
 }
 
 #[tokio::test]
@@ -70,4 +70,12 @@ async fn c4_a_transaction_runs_only_after_its_predecessor_has_committed() {
     let committed = rows.filter(|(_, outcome)| *outcome == Outcome::Committed).map(|(id, _)| id.sequence);
     assert_eq!(committed.collect::<Vec<_>>(), [10, 11, 12, 20, 30, 40, 41]);
     assert_eq!(world.client.server.lock().await.sql("SELECT count(*), max(seen) FROM line").unwrap(), "7\t0");
+}
+
+#[tokio::test]
+async fn a_semi_synchronous_server_gets_no_query_that_may_be_cancelled() {
+    let settings = ["--loose-rpl-semi-sync-master-enabled=1", "--loose-rpl-semi-sync-master-wait-no-slave=0"];
+    let world = World::new(&settings).await;
+    world.client.run("CREATE TABLE line (at serial, day date, seen int)").await;
+    assert_eq!(commit(&world, 10, &[GOOD; 3], LONG).await, "");
 }
