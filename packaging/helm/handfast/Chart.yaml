@@ -2,6 +2,6 @@ apiVersion: v2
 name: handfast
 description: A transactional message queue and two-phase-commit coordinator
 type: application
-version: 0.1.1
-appVersion: 0.1.1
+version: 0.1.2
+appVersion: 0.1.2
 kubeVersion: ">=1.27.0-0"

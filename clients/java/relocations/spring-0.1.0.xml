@@ -5,9 +5,9 @@
   <parent>
     <groupId>handfast</groupId>
     <artifactId>handfast-parent</artifactId>
-    <version>0.1.1</version>
+    <version>0.1.2</version>
   </parent>
-  <artifactId>handfast-jms</artifactId>
+  <artifactId>handfast-spring</artifactId>
   <version>0.1.0</version>
   <packaging>pom</packaging>
 

@@ -5,10 +5,10 @@
   <parent>
     <groupId>handfast</groupId>
     <artifactId>handfast-parent</artifactId>
-    <version>0.1.1</version>
+    <version>0.1.2</version>
   </parent>
-  <artifactId>handfast-spring</artifactId>
-  <version>0.1.0</version>
+  <artifactId>handfast-spring-boot3-starter</artifactId>
+  <version>0.1.1</version>
   <packaging>pom</packaging>
 
   <distributionManagement>
