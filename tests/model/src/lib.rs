@@ -3,8 +3,9 @@
 //! a flaw in the rules; the simulation tests the code.
 //!
 //! [`delivery`] models forwarding to another queue manager, [`envelopes`] the same over routers, [`keys`] a queue that
-//! keeps the order of each key, [`leaders`] a cluster with two leaders at once, and [`early`] a transaction that a
-//! framework commits. The rest of the crate is [`Protocol`], the model of atomic commit.
+//! keeps the order of each key, [`leaders`] a cluster with two leaders at once, [`early`] a transaction that a
+//! framework commits, and [`dependents`] one in three processes. The rest of the crate is [`Protocol`], the
+//! model of atomic commit.
 //! One transaction is enough, because ids are never reused (P1) and every message names its branch and request (D5).
 //! The implementation must ensure that a response is never matched to the wrong request.
 //!
@@ -28,6 +29,7 @@ mod configuration;
 pub mod configurations;
 mod coordinator;
 pub mod delivery;
+pub mod dependents;
 mod deposed;
 pub mod early;
 pub mod envelopes;

@@ -4,6 +4,7 @@
 
 mod configurations;
 mod delivery;
+mod dependents;
 mod early;
 mod envelopes;
 mod exploration;
