@@ -327,11 +327,11 @@ pub enum RequestRefused {
     CommitInProgress { id: GlobalId },
     #[error("transaction {id} can only be committed by the session that started it; start a new transaction")]
     OtherSession { id: GlobalId },
-    #[error("only the owner commits transaction {id} and exports it; a dependent finishes")]
+    #[error("only the owner commits transaction {id}; a dependent finishes, and can export only before that")]
     NotOwner { id: GlobalId },
     #[error(
         "this token is not valid here: it has been used, its transaction has ended, or it comes from another server; \
-         the owner exports a token for each call"
+         export a token for each call"
     )]
     TokenInvalid,
     #[error("no transaction can follow {id}: {why}")]

@@ -80,7 +80,11 @@ async fn a_dependent_that_does_not_finish_rolls_everything_back() {
     assert!(matches!(dependent.finish().await, Err(FinishError::RolledBack { .. })));
 
     let (transaction, mut dependent) = shared().await;
-    assert_eq!(dependent.export().await.unwrap_err().code(), Some(RefusalCode::Invalid));
+    dependent.export().await.unwrap();
+    dependent.finish().await.unwrap();
+    assert!(why(transaction.commit().await).contains("dependent 2 had not finished"));
+
+    let (transaction, dependent) = shared().await;
     assert!(why(dependent.commit().await).contains("only the owner commits"));
     assert!(why(transaction.commit().await).contains("dependent 1 refused: it rolled back"));
 
@@ -99,11 +103,12 @@ async fn over_http_a_dependent_has_an_id_of_its_own() {
     let join =
         |token: &str| request_with(&server, "POST /v1/transactions/join", &format!("handfast-token: {token}\r\n"), b"");
     let id = post(String::new(), "").header("handfast-transaction").unwrap().to_owned();
-    let [first, second] =
-        [(); 2].map(|()| post(format!("/{id}/export"), "").json()["token"].as_str().unwrap().to_owned());
+    let export = |party: &str| post(format!("/{party}/export"), "").json()["token"].as_str().unwrap().to_owned();
+    let first = export(&id);
 
     let joined = join(&first);
     assert_eq!((joined.status, joined.header("handfast-transaction")), (201, Some(format!("{id}.1").as_str())));
+    let second = export(&format!("{id}.1"));
     let forged = format!("{}{}", &second[..second.len() - 32], "0".repeat(32));
     for token in [&first, &forged, "hft_", "nonsense"] {
         let (code, detail) = join(token).refused(409);
@@ -117,6 +122,7 @@ async fn over_http_a_dependent_has_an_id_of_its_own() {
     post(format!("/{id}/finish"), "").refused(400);
     assert_eq!(post(format!("/{id}.1/finish"), "").json()["outcome"], "undecided");
     request(&server, &format!("DELETE /v1/transactions/{id}.1"), "").refused(409);
+    post(format!("/{id}.1/export"), "").refused(409);
     other.join_transaction(&second).await.unwrap().finish().await.unwrap();
 
     assert_eq!(post(format!("/{id}/commit"), "").json()["outcome"], "committed");

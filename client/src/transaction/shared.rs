@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::Transaction;
 use crate::admin::or_older;
-use crate::error::{Cause, RefusalCode, Refused, RequestError};
+use crate::error::{Cause, RequestError};
 use crate::pool::Pool;
 use crate::session::{Ask, Session, expect_response};
 
@@ -62,13 +62,11 @@ impl Transaction {
     /// [`Handfast::join_transaction`](crate::Handfast::join_transaction).
     ///
     /// The commit rolls back unless the dependent of every token has finished, so export a token only for a call that
-    /// you make, and wait for that call. A transaction has at most 16 tokens.
+    /// you make, and wait for that call. A dependent can export too. A transaction has at most 16 tokens.
     pub async fn export(&mut self) -> Result<String, RequestError> {
-        if self.dependent().is_some() {
-            let text = "only the owner exports a transaction; ask it for one more token".to_owned();
-            return Err(Refused { code: RefusalCode::Invalid, text, expected: 0 }.into());
+        if self.role == Role::Alone {
+            self.role = Role::Owner;
         }
-        self.role = Role::Owner;
         let session = &self.own.session;
         let answer = session.send_request(Ask::ExportTransaction(v1::ExportTransaction { gtrid: self.id.to_string() }));
         let answer = answer.await.map_err(|error| or_older(error, OLDER_THAN_TOKENS))?;

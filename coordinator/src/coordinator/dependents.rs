@@ -1,5 +1,6 @@
 //! One transaction in several processes (P106). The owner exports a token for each call to another process, which joins
-//! as a dependent, works, prepares its databases and finishes.
+//! as a dependent, works, prepares its databases and finishes. Until then it can export tokens too, which go into the
+//! same list.
 
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{Caller, ConnectionId, CountedBlame, GlobalId, ResourceName, RollbackReason};
@@ -77,7 +78,7 @@ impl Coordinator {
         self.shared.get(&connection).is_some_and(|joined| joined.contains(&id))
     }
 
-    /// The refusal of a request that only the owner may make.
+    /// The refusal of a commit or an export by a connection that may not make it.
     pub(super) fn not_owner(&self, id: GlobalId, connection: ConnectionId) -> RequestRefused {
         if self.has_joined(id, connection) {
             RequestRefused::NotOwner { id }
@@ -88,17 +89,18 @@ impl Coordinator {
 
     pub(super) fn export(&mut self, cx: &mut Context<'_>, caller: &Caller, token: Token) -> Result<(), StoreError> {
         let id = token.id;
+        let by_dependent = self.is_dependent(id, caller.connection);
         let response = if !self.is_active(id) {
             Err(self.not_active(cx, id)?)
-        } else if !self.transactions[&id].is_led_by(caller.connection) {
+        } else if !by_dependent && !self.transactions[&id].is_led_by(caller.connection) {
             Err(self.not_owner(id, caller.connection))
         } else if self.is_chained(id) {
             Err(RequestRefused::NotInChain { id })
         } else {
             let Dependents(dependents) = &mut self.transactions.get_mut(&id).expect("it is active").dependents;
             if dependents.len() < TOKENS_MAX {
-                let hash = token.hash();
-                dependents.push(Dependent { hash, connection: None, has_finished: false, resources: Vec::new() });
+                let (hash, has_finished) = (token.hash(), by_dependent && is(Mutant::ForgivesPassedTokens));
+                dependents.push(Dependent { hash, connection: None, has_finished, resources: Vec::new() });
                 Ok(Response::Exported(token))
             } else {
                 Err(RequestRefused::TooManyTokens { id, limit: TOKENS_MAX })

@@ -47,7 +47,7 @@ pub async fn export(
 /// Joins another process's transaction as a dependent.
 #[utoipa::path(
     post, path = "/transactions/join", tag = "transactions", operation_id = "joinTransaction",
-    params(("Handfast-Token" = String, Header, description = "A token that the transaction's owner has exported")),
+    params(("Handfast-Token" = String, Header, description = "A token that the owner or a dependent has exported")),
     responses(
         (status = CREATED, description = "The caller is a dependent of the transaction", body = TransactionOutcome,
             headers(
@@ -59,7 +59,7 @@ pub async fn export(
 )]
 pub async fn join(State(gateway): State<Gateway>, caller: Caller, headers: HeaderMap) -> Result<Response, Problem> {
     let token = headers.get("handfast-token").map(|token| String::from_utf8_lossy(token.as_bytes()));
-    let token = token.ok_or_else(|| Problem::malformed("pass the owner's token in the header Handfast-Token"))?;
+    let token = token.ok_or_else(|| Problem::malformed("pass the token in the header Handfast-Token"))?;
     let permit = gateway.transactions.permit(caller.user())?;
     let client = caller.client().await?;
     let session = SessionWatch::of(&client);

@@ -122,6 +122,8 @@ mutants! {
     PinsAddresses = "pins-addresses",
     /// A token admits a second dependent (P106).
     ReusesTokens = "reuses-tokens",
+    /// A transaction commits although a token that a dependent has exported is unused (P106).
+    ForgivesPassedTokens = "forgives-passed-tokens",
     /// The coordinator believes a report from any session (P11).
     BelievesAnybody = "believes-anybody",
     /// The client is told to commit its database before the delegation is durable (P11).

@@ -85,6 +85,23 @@ fn s8_a_dependent_works_with_its_own_permissions_until_it_finishes() {
 }
 
 #[test]
+fn s8_a_dependent_passes_on_the_transaction_but_not_its_permissions() {
+    let (mut world, id, _, bob) = joined();
+    let carol = add(&mut world, "carol");
+    let export = |secret| Request::Coordinator(coordinator::Request::Export { token: token(id, secret) });
+    let finish = |dependent| Request::Coordinator(coordinator::Request::Finish { id, dependent, prepared: Vec::new() });
+    world.get_as(carol, export(1)).unwrap_err();
+    world.get_as(bob, export(1)).unwrap();
+    world.get_as(bob, finish(1)).unwrap();
+    world.get_as(bob, export(2)).unwrap_err();
+
+    world.get_as(carol, Request::Coordinator(coordinator::Request::Join { token: Some(token(id, 1)) })).unwrap();
+    assert!(is_hidden(&send(&mut world, carol, id, "picks")));
+    world.get_as(carol, finish(2)).unwrap();
+    assert_eq!(commit(&mut world, id), coordinator::Response::Outcome(KnownOutcome::Committed));
+}
+
+#[test]
 fn p106_the_reject_of_another_users_dependent_is_one_failed_attempt() {
     let (mut world, id, _, bob) = joined();
     world.get_as(bob, Request::Rollback { id, blame: Some(Blame::Reject { error: "no".to_owned() }) }).unwrap();

@@ -30,6 +30,8 @@ struct Job {
     xid: Xid,
     owner: Client,
     parts: usize,
+    /// The number of parts that the owner calls. Each further one is called by the dependent before it.
+    direct: usize,
     stage: Stage,
     /// The part, step and number of each message that the transaction has accepted.
     sent: Vec<(usize, usize, usize)>,
@@ -97,29 +99,44 @@ impl Job {
 impl Parties {
     fn begin(&mut self, world: &mut World) {
         let (owner, parts, timeout) = (world.connect(None), 1 + world.draw(3), Duration::ZERO);
-        let (shared, xid) = if world.draw(2) == 0 {
+        let (shared, xid, direct) = if world.draw(2) == 0 {
             let xid = world.new_xid();
             for request in
                 [leader::Request::Start { xid: xid.clone(), timeout }, leader::Request::End { xid: xid.clone() }]
             {
                 ask(world, owner, Request::Queue(request)).expect("the xid is new");
             }
-            (None, xid)
+            (None, xid, parts)
         } else {
             let begun = ask(world, owner, Request::Coordinator(coordinator::Request::Begin { timeout }));
             let Ok(Response::Coordinator(coordinator::Response::Begun { id, .. })) = begun else { panic!("{begun:?}") };
-            for part in 0..parts {
+            let direct = 1 + world.draw(parts);
+            for part in 0..direct {
                 let export = coordinator::Request::Export { token: token(id, part) };
                 ask(world, owner, Request::Coordinator(export)).expect("the owner exports");
             }
-            (Some(id), local_branch(id))
+            (Some(id), local_branch(id), direct)
         };
-        self.jobs.push(Job { shared, xid, owner, parts, stage: Stage::Working, sent: Vec::new() });
-        (0..parts).for_each(|part| self.call(world, self.jobs.len() - 1, part));
+        self.jobs.push(Job { shared, xid, owner, parts, direct, stage: Stage::Working, sent: Vec::new() });
+        (0..direct).for_each(|part| self.call(world, self.jobs.len() - 1, part));
     }
 
     fn call(&mut self, world: &mut World, job: usize, part: usize) {
         self.parties.push(Party { job, part, client: world.connect(None), dependent: 0, step: 0 });
+    }
+
+    /// A dependent that has joined calls the next part, unless the owner has. It does not wait for that call, which may
+    /// be lost. Returns false if the export is refused.
+    fn pass_on(&mut self, world: &mut World, index: usize) -> bool {
+        let Party { job, part, client, .. } = self.parties[index];
+        let Job { shared, parts, direct, .. } = self.jobs[job];
+        let Some(id) = shared.filter(|_| (direct..parts).contains(&(part + 1))) else { return true };
+        let export = coordinator::Request::Export { token: token(id, part + 1) };
+        let is_exported = ask(world, client, Request::Coordinator(export)).is_ok();
+        if is_exported && world.draw(4) > 0 {
+            self.call(world, job, part + 1);
+        }
+        is_exported
     }
 
     /// A party leaves after its last step, or after a refusal. Nobody hears of the refusal. If a queue refuses a
@@ -148,9 +165,10 @@ impl Parties {
             (Err(_), Some(number)) => world.end_send(number, EventKind::Fail),
             _ => {}
         }
+        let goes_on = if step == 0 { response.is_ok() && self.pass_on(world, index) } else { step <= SENDS };
         match response {
             Err(Refusal::Queue(RequestRefused::Unprotected(_))) => {}
-            Ok(_) if step <= SENDS => self.parties[index].step += 1,
+            Ok(_) if goes_on => self.parties[index].step += 1,
             _ => world.disconnect(self.parties.swap_remove(index).client),
         }
     }

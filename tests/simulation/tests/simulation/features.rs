@@ -140,6 +140,7 @@ fn each_mutant_is_detected() {
         (Mutant::ForgivesPrepared, PARTIES, "A9", ""),
         (Mutant::CommitsUnfinished, PARTIES, "A55", ""),
         (Mutant::ReusesTokens, PARTIES, "A55", ""),
+        (Mutant::ForgivesPassedTokens, PARTIES, "A55", ""),
         (Mutant::RefusesLateReplies, REPLIES, "A44", "was refused"),
         (Mutant::DropsUndeliverableReplies, REPLIES, "A44", "is lost"),
         (Mutant::RepliesAnywhere, REPLIES, "A44", "may not be in payments"),

@@ -157,6 +157,7 @@ const OF_OTHERS: &[&str] = &[
     "overtakes-command",
     "commits-unfinished",
     "reuses-tokens",
+    "forgives-passed-tokens",
     "presumes-abort-after-restore",
     "trusts-epoch-numbers",
     "confirms-unknown-commits",

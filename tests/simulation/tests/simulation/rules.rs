@@ -205,7 +205,7 @@ const RULES: &[(&str, &str, &[&str])] = &[
     (
         "P106",
         "a call times out and the owner commits half of its work, or a repeated call works twice",
-        &["commits-unfinished", "reuses-tokens"],
+        &["commits-unfinished", "reuses-tokens", "forgives-passed-tokens"],
     ),
     (
         "P115",
