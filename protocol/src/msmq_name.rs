@@ -1,6 +1,7 @@
 //! Translates MSMQ's path names and format names (MS-MQMQ 2.1) into queue names. Every client has the same function,
 //! and tests it with `clients/conformance/vectors/names.json`.
 
+use std::borrow::Cow;
 use std::fmt;
 
 use crate::limits::{LIST_QUEUES_MAX, QUEUE_NAME_CHARS_MAX};
@@ -31,9 +32,7 @@ pub enum MsmqReason {
     NeedsDirectory,
     #[error("Handfast has no such queue")]
     NoSuchQueue,
-    #[error(
-        "Handfast has no subqueues; create a queue, and name it with: handfast queue set QUEUE --dead-letter OTHER"
-    )]
+    #[error("a subqueue's name has none of ; @ % and is not DEADLETTER, DEADXACT or XACTONLY")]
     Subqueue,
     #[error(
         "it is neither a path name such as machine\\private$\\name nor a format name such as \
@@ -187,7 +186,7 @@ fn translate(text: &str, host: &str) -> Result<QueueName, MsmqReason> {
     };
     let remote = remote(machine, host)?;
     let (queue, is_journal) = queue(path, suffix)?;
-    let name = remote.map_or_else(|| queue.to_owned(), |remote| format!("{queue}@{remote}"));
+    let name = remote.map_or_else(|| queue.to_string(), |remote| format!("{queue}@{remote}"));
     // A result may be translated again, as when the command line passes it to the client.
     let name = QueueName::new(name).ok().filter(|name| !is_msmq_name(name.as_str())).ok_or(MsmqReason::Queue)?;
     Ok(if is_journal { name.with(QueuePart::Journal) } else { name })
@@ -245,12 +244,12 @@ fn is_loopback(machine: &str) -> bool {
 }
 
 /// Returns the queue that a path names on its machine, and whether its journal is meant. `suffix` follows a semicolon.
-fn queue<'a>(path: &'a str, suffix: Option<&str>) -> Result<(&'a str, bool), MsmqReason> {
+fn queue<'a>(path: &'a str, suffix: Option<&str>) -> Result<(Cow<'a, str>, bool), MsmqReason> {
     const DEAD_LETTER: &str = "dead-letter";
     if is_any(path, &["system$", "Journal$"]) {
         let is_dead_letter = suffix.is_some_and(|suffix| is_any(suffix, &["DEADLETTER", "DEADXACT"]));
         let is_known = is_dead_letter && is_any(path, &["system$"]);
-        return if is_known { Ok((DEAD_LETTER, false)) } else { Err(MsmqReason::NoSuchQueue) };
+        return if is_known { Ok((DEAD_LETTER.into(), false)) } else { Err(MsmqReason::NoSuchQueue) };
     }
     let path = if is_any(path, &["Deadletter$", "XactDeadletter$"]) { DEAD_LETTER } else { path };
     let path = after(path, "private$\\").unwrap_or(path);
@@ -261,11 +260,21 @@ fn queue<'a>(path: &'a str, suffix: Option<&str>) -> Result<(&'a str, bool), Msm
     };
     match suffix {
         _ if is_any(queue, &["", "private$"]) => Err(MsmqReason::Malformed),
-        None => Ok((queue, is_journal)),
+        None => Ok((queue.into(), is_journal)),
         Some("") => Err(MsmqReason::Malformed),
-        Some(suffix) if is_any(suffix, &["JOURNAL"]) => Ok((queue, true)),
-        Some(_) => Err(MsmqReason::Subqueue),
+        Some(suffix) if is_any(suffix, &["JOURNAL"]) => Ok((queue.into(), true)),
+        Some(suffix) => Ok((subqueue(queue, suffix)?.into(), false)),
     }
+}
+
+/// Returns `orders~poison`, the ordinary queue that stands for `orders;poison`. Unlike a dot or a hyphen, a tilde is
+/// rare in the names of existing queues, and it needs no escape in a shell or a URL.
+fn subqueue(queue: &str, name: &str) -> Result<String, MsmqReason> {
+    if name.contains([';', '@', '%']) || is_any(name, &["DEADLETTER", "DEADXACT", "XACTONLY"]) {
+        return Err(MsmqReason::Subqueue);
+    }
+    let (queue, at_remote) = queue.split_at(queue.find('@').unwrap_or(queue.len()));
+    Ok(format!("{queue}~{name}{at_remote}"))
 }
 
 /// Strips a keyword, in any case.

@@ -33,6 +33,12 @@ fn commands_take_path_names_and_lists_and_show_handfasts_names() {
     assert_eq!(server.bodies("failed"), ["web"]);
     assert!(request(&server, "POST /v1/queues/orders,audit/messages", "never").refused(400).1.contains("one queue"));
 
+    server.run(&["queue", "create", r".\private$\orders;poison"]).ok();
+    server.run(&["queue", "move", "orders", "orders;Poison", "--count", "1"]).done();
+    assert_eq!(request(&server, "POST /v1/queues/orders%3Bpoison/messages", "web").status, 201);
+    assert_eq!(server.bodies("orders~poison"), ["two", "web"]);
+    assert_eq!(server.bodies("orders"), ["three"]);
+
     let refused: [(&[&str], i32, &str); 9] = [
         (&["send", "FormatName:DL=0", "x"], 2, "Active Directory"),
         (&["send", "Label:orders", "x"], 1, "Active Directory"),
@@ -42,7 +48,7 @@ fn commands_take_path_names_and_lists_and_show_handfasts_names() {
         (&["send", "orders,audit", "x", "--producer", "p"], 1, "takes one queue"),
         (&["queue", "show", ".private$orders"], 1, "single quotes"),
         (&["receive", "orders,audit"], 2, "takes one queue"),
-        (&["peek", "orders;poison"], 2, "--dead-letter"),
+        (&["peek", "orders;DEADXACT"], 2, "a subqueue's name"),
     ];
     for (args, code, expected) in refused {
         let run = server.run(args);
