@@ -119,12 +119,40 @@ def test_a_token_that_is_used_forged_late_or_foreign_is_refused(
     assert queue.texts() == ["unharmed"]
 
 
-def test_only_the_owner_exports_and_commits(hf: Handle, other: Handle, queue: Queue) -> None:
+@pytest.mark.parametrize("waits", [True, False])
+def test_a_dependent_passes_the_transaction_on(
+    hf: Handle, other: Handle, far: Handle, queue: Queue, waits: bool
+) -> None:
+    owner = hf.begin()
+    middle = join(other, export(owner))
+    token = export(middle)
+    middle.send(queue, "middle")
+    if not waits:
+        middle.call("finish")
+    last = join(far, token)
+    last.send(queue, "last")
+    last.call("finish")
+    if waits:
+        middle.call("finish")
+    owner.commit()
+    assert queue.texts() == ["middle", "last"]
+
+
+def test_a_dependents_unused_token_rolls_everything_back(hf: Handle, other: Handle, queue: Queue) -> None:
     owner = hf.begin()
     dependent = join(other, export(owner))
     dependent.send(queue, "never")
-    with fails("invalid", "refused", retryable=False, text="only the owner"):
-        export(dependent)
+    export(dependent)
+    dependent.call("finish")
+    with fails("rolled-back", text="dependent 2 had not finished"):
+        owner.commit()
+    assert queue.texts() == []
+
+
+def test_only_the_owner_commits(hf: Handle, other: Handle, queue: Queue) -> None:
+    owner = hf.begin()
+    dependent = join(other, export(owner))
+    dependent.send(queue, "never")
     with fails("invalid", "rolled-back", retryable=False, text="only the owner commits"):
         dependent.commit()
     with fails("rolled-back"):

@@ -209,11 +209,6 @@ export class Dependent extends Transaction {
   override commit(): Promise<never> {
     return Promise.reject(new HandfastError("only the owner commits; call finish()"));
   }
-
-  /** Always fails, because only the owner exports. */
-  override export(): Promise<never> {
-    return Promise.reject(new HandfastError("only the owner exports a transaction; ask it for one more token"));
-  }
 }
 
 function workOf(server: Server, options: TransactionOptions, lend?: () => Session): Work {

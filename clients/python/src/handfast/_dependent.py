@@ -56,9 +56,6 @@ class DependentWork(Work):
     async def commit(self) -> None:
         raise HandfastError("only the owner commits; leave the block, or call finish()")
 
-    async def export(self) -> str:
-        raise HandfastError("only the owner exports a transaction; ask it for one more token")
-
     async def finish(self) -> None:
         if self.id is None:
             await self.begin()

@@ -393,9 +393,6 @@ final class Work {
 
     String export() {
         return inTurn(() -> {
-            if (dependent != 0) {
-                throw new IllegalStateException("only the owner exports; ask it for another token");
-            }
             begin(null);
             shared = true;
             Encoder export = new Encoder().text(Wire.ExportTransaction.GTRID, id);
