@@ -138,6 +138,19 @@ def test_peeks_and_moves_take_names_and_read_journals(hf: Handle, queues: Queues
         assert texts(hf.call("peek", queue=journal)["messages"]) == ["moved"]
 
 
+@pytest.mark.needs("moves")
+def test_a_move_to_a_subqueue_is_atomic(hf: Handle, server: Handfast, queue: Queue) -> None:
+    server.request("PUT", f"/v1/queues/{queue}~poison", {})
+    poison = f"{path(queue)};Poison"
+    queue.put("bad")
+    for end, left, moved in (("rollback", ["bad"], []), ("commit", [], ["bad"])):
+        tx = hf.begin()
+        tx.call("move", message=tx.receive(queue)["id"], queue=poison)
+        assert (queue.show()["messages"], hf.poll(poison)) == (1, [])
+        tx.call(end)
+        assert (queue.texts(), texts(hf.poll(poison))) == (left, moved)
+
+
 @pytest.mark.needs("acknowledgments")
 def test_an_acknowledgment_queue_takes_a_name(hf: Handle, queues: Queues) -> None:
     queue, acks = queues(), queues()

@@ -15,7 +15,7 @@ const REASONS = {
   directory:
     String.raw`it needs Active Directory or the numbers that Windows gives to queues; use machine\private$\name`,
   noSuchQueue: "Handfast has no such queue",
-  subqueue: "Handfast has no subqueues; create a queue, and name it with: handfast queue set QUEUE --dead-letter OTHER",
+  subqueue: "a subqueue's name has none of ; @ % and is not DEADLETTER, DEADXACT or XACTONLY",
   malformed:
     String.raw`it is neither a path name such as machine\private$\name ` +
     String.raw`nor a format name such as FormatName:DIRECT=OS:machine\private$\name`,
@@ -134,7 +134,10 @@ function queueOf(path: string, suffix: string | undefined, refuse: Refuse): [que
   if (suffix === undefined) {
     return [queue, isJournal];
   }
-  return /^JOURNAL$/i.test(suffix) ? [queue, true] : refuse("subqueue");
+  if (/[;@%]|^(?:DEADLETTER|DEADXACT|XACTONLY)$/i.test(suffix)) {
+    refuse("subqueue");
+  }
+  return /^JOURNAL$/i.test(suffix) ? [queue, true] : [queue.replace(/^[^@]*/, (local) => `${local}~${suffix}`), false];
 }
 
 function cut(text: string, separator: string): [before: string, after?: string] {

@@ -15,7 +15,7 @@ LIST_QUEUES_MAX = 100
 
 NEEDS_DIRECTORY = r"it needs Active Directory or the numbers that Windows gives to queues; use machine\private$\name"
 NO_SUCH_QUEUE = "Handfast has no such queue"
-SUBQUEUE = "Handfast has no subqueues; create a queue, and name it with: handfast queue set QUEUE --dead-letter OTHER"
+SUBQUEUE = "a subqueue's name has none of ; @ % and is not DEADLETTER, DEADXACT or XACTONLY"
 MALFORMED = (
     r"it is neither a path name such as machine\private$\name "
     r"nor a format name such as FormatName:DIRECT=OS:machine\private$\name"
@@ -109,7 +109,7 @@ def _queue(text: str, host: str) -> str:
     else:
         machine, _, path = text.partition("\\") if "\\" in text else (".", "", text)
     remote = _remote(machine, host)
-    queue, is_journal = _on_machine(path, _lower(suffix) if semicolon else None)
+    queue, is_journal = _on_machine(path, suffix if semicolon else None)
     name = f"{queue}@{remote}" if remote else queue
     if not _QUEUE.fullmatch(name) or _MSMQ.search(name):
         raise _RefusedError(BAD_QUEUE)
@@ -141,18 +141,21 @@ def _remote(machine: str, host: str) -> str | None:
 
 
 def _on_machine(path: str, suffix: str | None) -> tuple[str, bool]:
-    """Returns the queue, and whether its journal is meant. `suffix` follows a semicolon, and is in lower case."""
-    keyword = _lower(path)
-    if keyword == "system$" and suffix in ("deadletter", "deadxact"):
+    """Returns the queue, and whether its journal is meant. `suffix` follows a semicolon."""
+    keyword, part = _lower(path), _lower(suffix or "")
+    if keyword == "system$" and part in ("deadletter", "deadxact"):
         return "dead-letter", False
     if keyword in ("system$", "journal$"):
         raise _RefusedError(NO_SUCH_QUEUE)
     found = _PATH.fullmatch("dead-letter" if keyword in ("deadletter$", "xactdeadletter$") else path)
     if not found or _lower(found[1]) == "private$" or suffix == "" or (found[2] and suffix):
         raise _RefusedError(MALFORMED)
-    if suffix not in (None, "journal"):
+    if part in ("", "journal"):
+        return found[1], bool(found[2] or suffix)
+    if part in ("deadletter", "deadxact", "xactonly") or re.search("[;@%]", part):
         raise _RefusedError(SUBQUEUE)
-    return found[1], bool(found[2] or suffix)
+    queue, at, remote = found[1].partition("@")
+    return f"{queue}~{suffix}{at}{remote}", False
 
 
 def _lower(text: str) -> str:

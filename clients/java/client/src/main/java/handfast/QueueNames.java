@@ -121,7 +121,7 @@ public final class QueueNames {
         String[] parts = text.split(";", 2);
         Place place = isFormatName || DIRECT.matcher(text).lookingAt() ? direct(parts[0]) : pathName(parts[0]);
         String remote = remote(place.machine, host);
-        Local local = onMachine(place.path, parts.length > 1 ? lower(parts[1]) : null);
+        Local local = onMachine(place.path, parts.length > 1 ? parts[1] : null);
         String name = remote == null ? local.queue : local.queue + "@" + remote;
         if (!QUEUE.matcher(name).matches() || isMsmq(name)) {
             throw new Refused("a queue's name is 1 to 124 characters with its @machine, has no control characters and "
@@ -177,10 +177,11 @@ public final class QueueNames {
         return machine.replace('.', '-').replace(':', '-');
     }
 
-    /** {@code suffix} follows a semicolon, and is in lower case. It is null if there is none. */
+    /** {@code suffix} follows a semicolon. It is null if there is none. */
     private static Local onMachine(String path, String suffix) throws Refused {
         String keyword = lower(path);
-        if (keyword.equals("system$") && ("deadletter".equals(suffix) || "deadxact".equals(suffix))) {
+        String part = suffix == null ? "" : lower(suffix);
+        if (keyword.equals("system$") && (part.equals("deadletter") || part.equals("deadxact"))) {
             return new Local(DEAD_LETTER, false);
         }
         if (keyword.equals("system$") || keyword.equals("journal$")) {
@@ -192,11 +193,15 @@ public final class QueueNames {
         if (lower(found.group(1)).equals("private$") || suffix != null && (suffix.isEmpty() || isJournal)) {
             throw new Refused(MALFORMED);
         }
-        if (suffix != null && !suffix.equals("journal")) {
-            throw new Refused("Handfast has no subqueues; create a queue, and name it with: "
-                + "handfast queue set QUEUE --dead-letter OTHER");
+        String queue = found.group(1);
+        if (suffix == null || part.equals("journal")) {
+            return new Local(queue, isJournal || suffix != null);
         }
-        return new Local(found.group(1), isJournal || suffix != null);
+        if (part.matches("(?s).*[;@%].*|deadletter|deadxact|xactonly")) {
+            throw new Refused("a subqueue's name has none of ; @ % and is not DEADLETTER, DEADXACT or XACTONLY");
+        }
+        int end = queue.contains("@") ? queue.indexOf('@') : queue.length();
+        return new Local(queue.substring(0, end) + "~" + suffix + queue.substring(end), false);
     }
 
     private static Matcher matched(Pattern pattern, String text) throws Refused {

@@ -50,7 +50,7 @@ class SessionTest extends ServerFixture {
             assertEquals(queue, copy.getJMSReplyTo());
         }
         assertThrows(InvalidDestinationException.class, () -> session.createConsumer(both));
-        assertThrows(InvalidDestinationException.class, () -> session.createProducer(session.createQueue("a;poison")));
+        assertThrows(InvalidDestinationException.class, () -> session.createProducer(session.createQueue("a;b;c")));
     }
 
     @Test
@@ -193,7 +193,7 @@ class SessionTest extends ServerFixture {
     void badDestinationsAreRefused() throws JMSException {
         Message message = session.createMessage();
         MessageProducer anonymous = session.createProducer(null);
-        for (Queue bad : Arrays.asList(session.createQueue("missing"), session.createQueue("a;b"), null)) {
+        for (Queue bad : Arrays.asList(session.createQueue("missing"), session.createQueue("a;"), null)) {
             assertThrows(InvalidDestinationException.class, () -> session.createConsumer(bad));
             assertThrows(InvalidDestinationException.class, () -> session.createBrowser(bad));
             assertThrows(InvalidDestinationException.class, () -> anonymous.send(bad, message));
