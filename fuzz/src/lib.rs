@@ -31,6 +31,7 @@ pub mod schedule;
 pub mod selector;
 pub mod signature;
 pub mod srmp;
+pub mod summary;
 pub mod trace_context;
 pub mod trigger;
 pub mod wire;
@@ -58,6 +59,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "oidc", check: oidc::check, mutations: 2_000 },
     Target { name: "trace_context", check: trace_context::check, mutations: 30_000 },
     Target { name: "msmq_name", check: msmq_name::check, mutations: 30_000 },
+    Target { name: "summary", check: summary::check, mutations: 10_000 },
     Target { name: "xml", check: xml::check, mutations: 20_000 },
     Target { name: "srmp", check: srmp::check, mutations: 10_000 },
     Target { name: "mail", check: mail::check, mutations: 10_000 },

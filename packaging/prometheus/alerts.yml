@@ -105,8 +105,8 @@ groups:
             `handfast connection list --held-for 5m` shows it. Closing its connection releases the message.
       - alert: HandfastQueueBehind
         expr: >-
-          handfast_queue_oldest_message_seconds{queue!="dead-letter"} > 900 and rate(handfast_queue_received_total[15m])
-          > 0
+          handfast_queue_oldest_message_seconds{queue!~"dead-letter|handfast-reports-latest"} > 900
+          and rate(handfast_queue_received_total[15m]) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -115,8 +115,8 @@ groups:
             `handfast queue show NAME` shows the backlog and its failures. Add consumers, or receive in batches.
       - alert: HandfastQueueUnread
         expr: >-
-          handfast_queue_oldest_message_seconds{queue!="dead-letter"} > 900 and rate(handfast_queue_received_total[15m])
-          == 0
+          handfast_queue_oldest_message_seconds{queue!~"dead-letter|handfast-reports-latest"} > 900
+          and rate(handfast_queue_received_total[15m]) == 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -262,6 +262,20 @@ groups:
             Messages for {{ $labels.machine }} have waited {{ $value | humanizeDuration }} at {{ $labels.instance }}
           description: >-
             `handfast route NAME` shows where their way ends. Their sources keep them meanwhile.
+      - alert: HandfastMachineSilent
+        expr: handfast_machines_silent > 0
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: Machines have stopped reporting to {{ $labels.instance }}
+          description: They are down or cut off. `handfast machine reports` names them.
+      - alert: HandfastReportRefused
+        expr: handfast_report_refused == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The summaries of {{ $labels.instance }} are refused
+          description: Its console and its log say what is wrong with `--report-to`.
       - alert: HandfastDirectoryProblem
         expr: handfast_directory_problem == 1
         for: 5m

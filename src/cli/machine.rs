@@ -1,14 +1,16 @@
 //! `handfast machine`: lists the machines of the directory, and changes their sites, addresses and part in routing.
+//! It also lists the summaries that machines report.
 
 use handfast_client::Handfast;
 use handfast_client::directory::{
     self as types, DirectoryChange, DirectoryInvalid, MachineAddress, MachineChange, MachineName, NetworkName, SiteName,
 };
-use handfast_json::MachineRecord;
+use handfast_json::{MachineForgotten, MachineRecord, MachineReport};
+use handfast_server::reports::latest;
 use serde_json::{Value, json};
 
 use super::directory::change;
-use super::output::print_list;
+use super::output::{print_done, print_list};
 use super::remote::url;
 use super::{CommandError, Ended, Options, OutputFormat};
 
@@ -61,6 +63,13 @@ enum Action {
     Move {
         /// Name of the site
         site: SiteName,
+    },
+    /// List the latest summary of each machine that reports to this server; see `handfast serve --report-to`
+    Reports,
+    /// Remove the summary of a retired machine, and with it the alert that it is silent
+    Forget {
+        /// Name as `handfast machine reports` lists it, such as @till-7
+        name: String,
     },
 }
 
@@ -118,6 +127,12 @@ impl Args {
         let handfast = options.connect().await?;
         let (sentence, wanted) = match self.action {
             Action::List => return list(&handfast, options.output).await,
+            Action::Reports => return reports(&handfast, options.output).await,
+            Action::Forget { name } => {
+                latest::forget(&handfast, &name).await?;
+                print_done(options.output, &MachineForgotten { machine: &name }, &format!("machine {name} forgotten"))?;
+                return Ok(Ended::Done);
+            }
             Action::Set { name, changes } => {
                 (format!("machine {name} changed"), DirectoryChange::SetMachine(name, changes.into()))
             }
@@ -145,6 +160,28 @@ async fn list(handfast: &Handfast, output: OutputFormat) -> Result<Ended, Comman
         OutputFormat::Text => print_list(output, &Vec::from_iter(records.iter().map(row)), &columns)?,
     }
     Ok(Ended::Done)
+}
+
+async fn reports(handfast: &Handfast, output: OutputFormat) -> Result<Ended, CommandError> {
+    let records = latest::list(handfast).await?;
+    let columns = ["machine", "silent", "age_seconds", "alerts", "backlog", "dead_letters", "in_doubt"];
+    match output {
+        OutputFormat::Json => print_list(output, &records, &columns)?,
+        OutputFormat::Text => print_list(output, &Vec::from_iter(records.iter().map(report_row)), &columns)?,
+    }
+    Ok(Ended::Done)
+}
+
+fn report_row(MachineReport { machine, age_seconds, silent, summary }: &MachineReport) -> Value {
+    json!({
+        "machine": machine,
+        "silent": silent,
+        "age_seconds": age_seconds,
+        "alerts": summary.alerts.len(),
+        "backlog": summary.backlog(),
+        "dead_letters": summary.dead_letters,
+        "in_doubt": summary.in_doubt,
+    })
 }
 
 fn row(machine: &MachineRecord) -> Value {

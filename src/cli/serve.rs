@@ -9,6 +9,7 @@ use handfast_protocol::limits::BODY_BYTES_MAX;
 use handfast_protocol::{RemoteName, RemoteNameError, UserName};
 use handfast_protocol::{duration_text, parse_byte_count, parse_duration};
 use handfast_replica::ELECTION_TIMEOUTS;
+use handfast_server::limits::REPORT_INTERVAL_SECONDS;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use sd_notify::NotifyState;
 use tokio::runtime::Builder;
@@ -18,7 +19,8 @@ use super::log::{self, LogFormat};
 use super::stop_signal::stop_signal;
 use super::{CommandError, Ended, Options, environment, finish};
 use crate::server::{
-    HostName, MemberAddress, MemberList, PublicAddress, RESERVE_BYTES_MIN, Role, ServeOptions, Server, ServerBuilder,
+    HostName, MemberAddress, MemberList, PublicAddress, RESERVE_BYTES_MIN, ReportQueue, Role, ServeOptions, Server,
+    ServerBuilder,
 };
 
 #[derive(Debug, clap::Args)]
@@ -60,6 +62,13 @@ pub struct Args {
     /// Apply this file of definitions, once after each change; see `handfast definitions`
     #[arg(long, env = "HANDFAST_DEFINITIONS", value_name = "FILE")]
     definitions: Option<PathBuf>,
+    /// Send summaries for the console's page Machines to this queue of a central server: handfast-reports@NAME
+    #[arg(long, env = "HANDFAST_REPORT_TO", value_name = "QUEUE")]
+    report_to: Option<ReportQueue>,
+    /// Time between two summaries, from 1s to 1h; a machine counts as silent after four times as long
+    #[arg(long, env = "HANDFAST_REPORT_EVERY", value_name = "TIME", default_value = "30s")]
+    #[arg(value_parser = report_interval)]
+    report_every: Duration,
     /// Let test fixtures delete all queues and resources, and skip delays
     #[arg(long, env = "HANDFAST_FOR_TESTS")]
     for_tests: bool,
@@ -151,6 +160,12 @@ pub(super) fn election_timeout(text: &str) -> Result<Duration, String> {
     ELECTION_TIMEOUTS.contains(&timeout).then_some(timeout).ok_or(format!("must be from {shortest} to {longest}"))
 }
 
+fn report_interval(text: &str) -> Result<Duration, String> {
+    let interval = parse_duration(text).map_err(|error| error.to_string())?;
+    let is_valid = interval.subsec_nanos() == 0 && REPORT_INTERVAL_SECONDS.contains(&interval.as_secs());
+    is_valid.then_some(interval).ok_or_else(|| "must be whole seconds, from 1s to 1h".to_owned())
+}
+
 fn body_bytes(text: &str) -> Result<u64, String> {
     let bytes = parse_byte_count(text).map_err(|error| error.to_string())?;
     if bytes == 0 {
@@ -221,6 +236,10 @@ impl Args {
         let builder = self.max_stored.map_or_else(Server::builder, |bytes| Server::builder().max_stored(bytes));
         let builder = self.name.into_iter().fold(builder, ServerBuilder::name);
         let builder = self.definitions.into_iter().fold(builder, ServerBuilder::definitions).for_tests(self.for_tests);
+        let builder = match self.report_to {
+            Some(queue) => builder.report_to(queue, self.report_every),
+            None => builder,
+        };
         serve(builder, ServeOptions { role, data, listen: self.listen, max_body, reserve }, self.common)
     }
 }

@@ -10,6 +10,7 @@ use super::serve::{ServeError, ServeOptions, Server};
 use handfast_server::cluster::discovery::MemberList;
 use handfast_server::cluster::{ClusterSettings, MemberAddress};
 use handfast_server::net::host_names::{HostName, PublicAddress};
+use handfast_server::reports::{ReportQueue, Reporting};
 
 #[derive(Debug, Clone, Default)]
 pub struct ServerBuilder {
@@ -24,6 +25,7 @@ pub struct ServerBuilder {
     pub(super) name: Option<RemoteName>,
     pub(super) cluster: ClusterSettings,
     pub(super) definitions: Option<PathBuf>,
+    pub(super) reporting: Option<Reporting>,
     pub(super) is_for_tests: bool,
 }
 
@@ -135,6 +137,13 @@ impl ServerBuilder {
     #[must_use]
     pub fn definitions(mut self, file: PathBuf) -> ServerBuilder {
         self.definitions = Some(file);
+        self
+    }
+
+    /// Sends a summary for a central server's page "Machines" in each interval, which is limited to 1 to 3,600 seconds.
+    #[must_use]
+    pub fn report_to(mut self, queue: ReportQueue, interval: Duration) -> ServerBuilder {
+        self.reporting = Some(Reporting::new(queue, interval));
         self
     }
 

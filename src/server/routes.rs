@@ -14,6 +14,7 @@ use handfast_wire::v1::handfast_server::HandfastServer;
 use handfast_wire::v1::resource_manager_server::ResourceManagerServer;
 use tonic::service::Routes;
 
+use super::builder::ServerBuilder;
 use super::middleware::{MiddlewareState, guard};
 use handfast_server::auth::authenticator::Principal;
 use handfast_server::limits::MESSAGE_BYTES_MAX;
@@ -36,7 +37,7 @@ pub fn pages(
     state: MiddlewareState,
     authority: Option<Arc<str>>,
     body_bytes_max: usize,
-    is_for_tests: bool,
+    settings: &ServerBuilder,
 ) -> Routers {
     let sessions = service.sessions.clone();
     let stats = Arc::clone(&service.sessions.resources.stats);
@@ -57,9 +58,9 @@ pub fn pages(
     let authority = Router::new().route("/ca.pem", get(show_authority)).with_state(authority);
     // A nested router does not match its root path with a trailing slash.
     let queues = Router::new()
-        .nest(handfast_http::ROOT, handfast_http::routes(sessions.clone(), body_bytes_max, is_for_tests))
+        .nest(handfast_http::ROOT, handfast_http::routes(sessions.clone(), body_bytes_max, settings.is_for_tests))
         .route(&format!("{}/", handfast_http::ROOT), any(handfast_http::no_such_path));
-    let console = handfast_console::routes(sessions.clone(), role);
+    let console = handfast_console::routes(sessions.clone(), role, settings.reporting.clone());
     let session = Router::new().route(SESSION_PATH, get(upgrade)).with_state(sessions);
     let pages = pages.merge(authority).merge(queues).merge(session).merge(console);
     let all = pages.merge(grpc.into_axum_router()).fallback(nothing_here);

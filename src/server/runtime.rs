@@ -29,6 +29,7 @@ use handfast_server::metrics::histogram::Times;
 use handfast_server::metrics::stats::ServerStats;
 use handfast_server::net::connections::{Listeners, Routers};
 use handfast_server::net::handshakes::Handshakes;
+use handfast_server::reports::{self, ReportStatus};
 use handfast_server::rpc::session::{SessionIdentity, Sessions};
 use handfast_server::rpc::unary::{AdminService, Service};
 use handfast_server::runtime::core_thread::{self, Core, Effects, Input};
@@ -106,6 +107,7 @@ impl Runtime {
             replica,
             cluster,
             machines: Arc::clone(&machines),
+            reports: ReportStatus::default(),
             store: flusher,
             backup_streams: BackupStreams::new(&profile.data, settings.allows_ca_export),
             data: profile.data.clone(),
@@ -136,10 +138,15 @@ impl Runtime {
         let sessions = Sessions::new(core.clone(), resources, stop.clone());
         let authority = tls.as_ref().and_then(|tls| tls.authority.clone());
         let service = Service { sessions: sessions.clone() };
-        let pages = pages(options.role, service, state, authority, options.max_body, settings.is_for_tests);
+        let pages = pages(options.role, service, state, authority, options.max_body, settings);
         let listening = Box::pin(listen(listeners, pages, tls.map(|tls| tls.handshakes), members, machines, stop));
         let mut runtime =
             Runtime { sessions: Arc::new(sessions), core, thread, core_ended, tasks, stopping, raft_thread };
+        let collecting = reports::collect(Arc::clone(&runtime.sessions));
+        runtime.tasks.spawn(async move {
+            collecting.await;
+            std::future::pending().await
+        });
         if runtime.raft_thread.is_none() {
             runtime.await_epoch().await?;
             runtime.await_resources().await;

@@ -74,6 +74,8 @@ pub struct Observed {
     pub key_expiry: Option<Timestamp>,
     /// The issuers whose keys cannot be fetched, each with the reason.
     pub issuers: Vec<(String, String)>,
+    /// Why this server's summaries are refused. A client sees only the gauge.
+    pub report_refusal: Option<String>,
     /// What the user lacks permission to see. The page makes no claims about these.
     pub hidden: Vec<&'static str>,
 }
@@ -123,6 +125,8 @@ pub fn alerts(seen: &Observed) -> Vec<Alert> {
     alerts.extend(first_of(seen.remotes.iter().filter_map(remote), "remotes have a problem", "remotes"));
     let of_directory = seen.directory.iter().flat_map(directory_alerts::all);
     alerts.extend(first_of(of_directory, "problems concern the directory", "topology"));
+    alerts.extend(silent_machines(&seen.gauges));
+    alerts.extend(refused_summaries(seen));
     let issuers = seen.issuers.iter().map(|(name, problem)| Alert {
         urgency: Urgency::Soon,
         title: format!("The identity provider {name} is unusable"),
@@ -352,6 +356,27 @@ fn remote(view: &RemoteView) -> Option<Alert> {
     };
     let text = format!("{} {backlog}", sentence(&cause));
     Some(Alert { urgency, title, text, remedy: page("remote?name=", name.as_str(), "View remote") })
+}
+
+fn silent_machines(gauges: &[GaugeView]) -> Option<Alert> {
+    let silent = gauge_value(gauges, "machines_silent").filter(|silent| *silent > 0)?;
+    Some(Alert {
+        urgency: Urgency::Now,
+        title: format!("{} silent", counted(silent, "machine is", "machines are")),
+        text: "A machine that has stopped reporting is down or cut off. Administrators see its last summary."
+            .to_owned(),
+        remedy: page("machines", "", "View machines"),
+    })
+}
+
+fn refused_summaries(seen: &Observed) -> Option<Alert> {
+    let cause = sentence(seen.report_refusal.as_deref().unwrap_or("see the server's log"));
+    (gauge_value(&seen.gauges, "report_refused") == Some(1)).then(|| Alert {
+        urgency: Urgency::Soon,
+        title: "This server's summaries are refused".to_owned(),
+        text: format!("The server that --report-to names does not learn of problems here. Cause: {cause}"),
+        remedy: page("remotes", "", "View remotes"),
+    })
 }
 
 fn disk(gauges: &[GaugeView]) -> Option<Alert> {

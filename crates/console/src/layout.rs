@@ -24,6 +24,7 @@ pub enum At {
     Resources,
     Remotes,
     Topology,
+    Machines,
     Users,
     Audit,
     Definitions,
@@ -40,13 +41,14 @@ const PAGES: &[(At, &str, &str, Rights)] = &[
     (At::Resources, "resources", "Resources", Rights::GET_PROPERTIES),
     (At::Remotes, "remotes", "Remotes", Rights::GET_PROPERTIES),
     (At::Topology, "topology", "Topology", Rights::GET_PROPERTIES),
+    (At::Machines, "machines", "Machines", Rights::GET_PROPERTIES),
     (At::Users, "users", "Users", Rights::GET_PERMISSIONS),
     (At::Audit, "audit", "Audit", Rights::GET_PERMISSIONS),
     (At::Definitions, "definitions", "Definitions", Rights::GET_PERMISSIONS),
 ];
 
 /// The pages that a standalone coordinator lacks.
-const OF_QUEUE_MANAGER: &[At] = &[At::Queues, At::Search, At::DeadLetters, At::Remotes];
+const OF_QUEUE_MANAGER: &[At] = &[At::Queues, At::Search, At::DeadLetters, At::Remotes, At::Machines];
 
 const HEALTHY_COMMIT_MAX: Duration = Duration::from_secs(5);
 
@@ -111,9 +113,11 @@ impl Layout {
     /// The layout for a page that must work without a leader.
     pub fn without_badges(console: &Console, principal: &Principal, at: At, title: impl Into<String>) -> Layout {
         let resources = &console.sessions.resources;
+        let is_administrator = console.sessions.core.users().borrow().is_administrator(principal.user);
         let pages = PAGES.iter().filter(|(of, _, _, rights)| {
             (console.role == Role::QueueManager || !OF_QUEUE_MANAGER.contains(of))
                 && resources.stats.may(principal, *rights)
+                && (*of != At::Machines || is_administrator)
         });
         let link = |&(of, link, name, _)| PageLink { at: of, link, name, count: String::new(), is_here: of == at };
         let authenticator = &resources.stats.authenticator;
@@ -128,7 +132,7 @@ impl Layout {
 }
 
 /// Every commit is in doubt for a moment, so a young transaction counts only if it has a problem.
-fn count_stuck(in_doubt: &[TransactionView]) -> usize {
+pub fn count_stuck(in_doubt: &[TransactionView]) -> usize {
     let has_problem = |branch: &BranchView| branch.heuristic.is_some() || !branch.error.is_empty();
     let is_old = |view: &TransactionView| view.age.is_none_or(|age| age >= HEALTHY_COMMIT_MAX);
     in_doubt.iter().filter(|view| is_old(view) || view.branches.iter().any(has_problem)).count()
@@ -181,6 +185,7 @@ fn notice(fields: &Fields) -> String {
             "The transaction is decided. A database has not been notified yet; the server keeps retrying.".to_owned()
         }
         "forgotten" => "Heuristic outcome forgotten.".to_owned(),
+        "machine-forgotten" => "Machine forgotten. It is listed again if it reports.".to_owned(),
         "adopted" => "Database adopted. The server is querying it now.".to_owned(),
         "tables-recreated" => "Tables recreated. Check the transactions in doubt.".to_owned(),
         "loss-confirmed" => "Loss confirmed. The audit log keeps its time span.".to_owned(),

@@ -18,6 +18,7 @@
 //! | `audit` | the audit log |
 //! | `definitions` | exporting the server's configuration, and applying a file |
 //! | `topology`, `directory`, `map`, `directory_alerts` | the members of the cluster, and the directory with its map |
+//! | `machines`, `reporting` | the summaries of other servers, and this server's own |
 //! | `login`, `oidc`, `user` | console sessions, and a client with the user's permissions |
 //! | `history`, `chart` | recent metrics and their charts |
 //! | `layout`, `pager`, `fields`, `format`, `error` | navigation, pagination, form fields, formatting and error pages |
@@ -43,6 +44,7 @@ mod in_doubt;
 mod layout;
 mod limits;
 mod login;
+mod machines;
 mod map;
 mod members;
 mod message;
@@ -56,6 +58,7 @@ mod queue;
 mod queue_actions;
 mod queues;
 mod remotes;
+mod reporting;
 mod resources;
 mod search;
 mod settings;
@@ -78,6 +81,7 @@ use axum::routing::{get, post};
 
 use self::error::PageError;
 use self::history::History;
+use handfast_server::reports::Reporting;
 use handfast_server::{Role, Sessions};
 
 pub use self::error::rejection_response;
@@ -92,6 +96,7 @@ const PAGE_PATHS: &[&str] = &[
     "/dead-letters",
     "/definitions",
     "/in-doubt",
+    "/machines",
     "/message",
     "/queue",
     "/queues",
@@ -137,16 +142,20 @@ pub struct Console {
     history: Arc<History>,
 }
 
-pub fn routes(sessions: Sessions, role: Role) -> Router {
+pub fn routes(sessions: Sessions, role: Role, report_to: Option<Reporting>) -> Router {
     let history = Arc::new(History::default());
     tokio::spawn(history::keep(Arc::clone(&history), sessions.clone(), role));
     let console = Console { sessions, role, history };
+    if let Some(report_to) = report_to {
+        tokio::spawn(reporting::run(console.clone(), report_to));
+    }
     let queues = Router::new()
         .route("/queues", get(queues::list).post(queues::create))
         .route("/queue", get(queue::show).post(queue_actions::act))
         .route("/message", get(message::show).post(message::act))
         .route("/dead-letters", get(dead_letters::show).post(dead_letters::act))
         .route("/search", get(search::show))
+        .route("/machines", get(machines::list).post(machines::act))
         .route("/remotes", get(remotes::list))
         .route("/remote", get(remotes::show).post(remotes::act));
     let queues = if role == Role::QueueManager { queues } else { Router::new() };

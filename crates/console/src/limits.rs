@@ -82,3 +82,6 @@ pub const REMOTES_SHOWN: usize = 20;
 
 /// `handfast status` examines one page of queues, so that scripts can call it often.
 pub const STATUS_QUEUES_MAX: u32 = 1_000;
+
+/// The wait before the first summary, and between the checks of a follower whether it has become the leader.
+pub const REPORT_RETRY: Duration = Duration::from_secs(1);

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use handfast_protocol::QueueName;
 use handfast_queue::leader::QueueView;
+use handfast_server::reports::LATEST_QUEUE;
 
 use super::history::Rates;
 use super::limits::{BUSIEST_SHOWN, FULL_QUEUES_MAX, OLDEST_LOOKUPS_MAX, TOPIC_LOOKUPS_MAX};
@@ -13,7 +14,9 @@ use super::limits::{BUSIEST_SHOWN, FULL_QUEUES_MAX, OLDEST_LOOKUPS_MAX, TOPIC_LO
 /// Whether messages wait in a queue that nothing reads.
 pub fn is_unread(queue: &QueueView, rates: Rates) -> bool {
     let is_read = queue.waiting_receives > 0 || queue.locked > 0 || queue.exclusive_reader || rates.received > 0.0;
-    let has_no_consumers = queue.name == QueueName::dead_letter() || queue.name.transit_destination().is_some();
+    let has_no_consumers = queue.name == QueueName::dead_letter()
+        || queue.name.transit_destination().is_some()
+        || queue.name.as_str() == LATEST_QUEUE;
     queue.messages > 0 && !is_read && !has_no_consumers
 }
 

@@ -125,7 +125,7 @@ pub struct Found {
 impl Console {
     /// Returns the queues that the user may inspect, or only the notable ones of very many. A standalone coordinator has
     /// none.
-    async fn queues(&self, user: &ConsoleUser) -> Result<Vec<QueueView>, PageError> {
+    pub async fn queues(&self, user: &ConsoleUser) -> Result<Vec<QueueView>, PageError> {
         if self.role == Role::Coordinator {
             return Ok(Vec::new());
         }
@@ -162,7 +162,7 @@ impl Console {
     }
 }
 
-async fn observe(
+pub async fn observe(
     console: &Console,
     user: &ConsoleUser,
     mut queues: Vec<QueueView>,
@@ -230,6 +230,7 @@ async fn observe(
         unread: unread(console, queues).await?,
         certificate_expiry: ends(certificate),
         issuers: if may { stats.authenticator.issuer_problems() } else { Vec::new() },
+        report_refusal: stats.reports.refusal().filter(|_| may),
         key_expiry: ends(stats.authenticator.earliest_key_expiry()),
         gauges: gauges.unwrap_or_default(),
     })

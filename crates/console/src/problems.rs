@@ -3,6 +3,7 @@
 
 use handfast_client::{ConnectionFilter, Handfast, Overview, QueueView, RefusalCode, RequestError, Stall};
 use handfast_protocol::QueueName;
+use handfast_server::reports::LATEST_QUEUE;
 
 use super::alerts::{Alert, LISTED_OF_KIND, LOCKED_FOR, Observed, Remedy, alerts};
 use super::directory::Directory;
@@ -81,7 +82,7 @@ async fn observe_queues(client: &Handfast, queues: &[QueueView], seen: &mut Obse
             seen.full.push(name.clone());
         }
         let is_outgoing = name.at_remote().is_some() || name.transit_destination().is_some();
-        if queue.messages == 0 || is_outgoing || name == QueueName::dead_letter() {
+        if queue.messages == 0 || is_outgoing || name == QueueName::dead_letter() || queue.name == LATEST_QUEUE {
             continue;
         }
         if queue.settings.closed.to_receives() {

@@ -37,6 +37,7 @@ mod queue_settings;
 mod queues;
 mod receive;
 mod remotes;
+mod reports;
 mod requests;
 mod resources;
 mod rights;
@@ -180,6 +181,7 @@ fn described_routes() -> OpenApiRouter<Gateway> {
         .routes(routes!(connections::show, connections::close))
         .routes(routes!(operation::status))
         .routes(routes!(operation::members))
+        .routes(routes!(reports::list))
         .routes(routes!(clock::confirm))
         .routes(routes!(clock::repair))
         .routes(routes!(resources::list))

@@ -16,6 +16,7 @@
 //! - Remotes: [`RemoteRecord`], [`RemoteChanged`]
 //! - The directory: [`DirectoryRecord`], [`MachineRecord`], [`SiteRecord`], [`PublicQueueRecord`], [`RouteRecord`],
 //!   [`InvitationRecord`], [`DirectoryChanged`]
+//! - Summaries of machines: [`MachineReport`], [`MachineSummary`], [`MachineForgotten`]
 //! - Transactions: [`TransactionRecord`], [`TransactionOutcome`], [`TransactionResolved`]
 //! - The server: [`StatusRecord`], [`BackupRecord`], [`ArchiveRecord`], [`ConsoleOpened`]
 //! - The audit log: [`AuditEntryRecord`]
@@ -38,6 +39,7 @@ mod message;
 mod order_key;
 mod queue;
 mod remote;
+mod report;
 mod resource;
 mod sending;
 mod server;
@@ -64,6 +66,7 @@ pub use queue::{
     SettingFields,
 };
 pub use remote::{RemoteChanged, RemoteRecord};
+pub use report::{MachineForgotten, MachineReport, MachineSummary, SummaryAlert, SummaryQueue};
 pub use resource::{FindingRecord, ResourceChanged, ResourceRecord};
 pub use sending::{ImportPreview, MessageCancelled, MessageSent, MessagesImported, PreviewRecord, ReachRecord};
 pub use server::{ArchiveRecord, BackupRecord, ClockChanged, ConsoleOpened, GaugeRecord, StatusRecord};

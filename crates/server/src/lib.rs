@@ -19,6 +19,7 @@
 //! | connections to the other machines of a directory | [`machines`] |
 //! | data directory, store flushes, backups | [`storage`] |
 //! | members, failover, the relay | [`cluster`] |
+//! | the summaries of `--report-to` | [`reports`] |
 //! | status and Prometheus metrics | [`metrics`] |
 //!
 //! Only the core thread owns state. Everything else talks to it through channels, and no lock is held across an await.
@@ -32,6 +33,7 @@ pub mod machines;
 pub mod metrics;
 mod mutex;
 pub mod net;
+pub mod reports;
 pub mod rpc;
 pub mod runtime;
 pub mod storage;

@@ -88,6 +88,11 @@ fn oidc() {
 }
 
 #[test]
+fn summary() {
+    replay("summary");
+}
+
+#[test]
 fn trace_context() {
     replay("trace_context");
 }

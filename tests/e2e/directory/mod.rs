@@ -8,6 +8,7 @@ mod guide;
 mod keys;
 mod mock;
 mod permissions;
+pub mod reports;
 mod routes;
 #[cfg(target_os = "linux")]
 mod scale;

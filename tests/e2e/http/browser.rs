@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use handfast_temp_postgres::{Options, PostgresServer};
 
-use crate::directory::Machines;
+use crate::directory::{Machines, reports};
 use crate::harness::session::Session;
 use crate::harness::{Run, Server, until};
 use crate::http::console::values;
@@ -82,6 +82,7 @@ fn in_chromium(server: &Server, key: &str, arguments: &[&str]) {
     let run = |command: &mut Command| {
         let run = Run::of(command);
         assert_eq!(run.code, Some(0), "{}\n{}", run.text(), run.stderr);
+        print!("{}", run.text());
     };
     run(Command::new("cp").args(["-rT", source]).arg(&tools));
     run(Command::new("npm").args(["ci", "--no-audit", "--no-fund"]).current_dir(&tools));
@@ -161,4 +162,15 @@ fn nightly_the_map_shows_a_route_in_a_browser() {
     let key = server.add_user(&["ann", "--administrator"]);
     in_chromium(server, &key, &["map.mjs"]);
     in_chromium(server, &key, &["look.mjs", "topology", "topology?destination=c"]);
+}
+
+#[test]
+#[ignore = "nightly: it starts Chromium"]
+fn nightly_a_silent_machine_is_found_and_forgotten_in_a_browser() {
+    let (server, key) = reports::central_with_shops(500);
+    reports::send_as(&server, &Visitor::added(&server, &["retired"]), &reports::summary_with_markup().to_string());
+    until("the overview has the alert", || Visitor::with_key(&server, &key).page("").contains("1 machine is silent"));
+    in_chromium(&server, &key, &["look.mjs", "machines?find=retired", "machines?find=shop-49"]);
+    in_chromium(&server, &key, &["machines.mjs"]);
+    assert_eq!(server.queue("handfast-reports-latest")["messages"], 500);
 }

@@ -20,6 +20,7 @@ use crate::limits::REQUESTED_KIB_MAX;
 use crate::machines::Machines;
 use crate::net::certificates::Certificates;
 use crate::net::descriptors;
+use crate::reports::ReportStatus;
 use crate::rpc::registry::SessionRegistry;
 use crate::runtime::clock_watch;
 use crate::runtime::core_thread::Core;
@@ -34,6 +35,7 @@ pub struct ServerStats {
     pub replica: Replica,
     pub cluster: Arc<Cluster>,
     pub machines: Arc<Machines>,
+    pub reports: ReportStatus,
     pub store: Flusher,
     pub backup_streams: BackupStreams,
     /// The absolute path of the data directory.
@@ -94,6 +96,7 @@ impl ServerStats {
         gauges.push(latest.of(LOG_MEMORY_BYTES_MAX));
         gauges.extend(self.store.gauges());
         gauges.extend(self.disk());
+        gauges.extend(self.reports.gauges(self.core.epoch().is_some()));
         let (clock, _) = self.core.compare_clock(self.cluster.clock_reference()).await.ok()?;
         gauges.extend(clock_watch::gauges(clock));
         let (recovery, core) = self.core.stats().await.ok()?;

@@ -19,6 +19,12 @@ pub fn seeds() -> Vec<Seed> {
         seed("oidc", "discovery", r#"{"issuer": "https://id", "jwks_uri": "https://id/keys"}"#),
         seed("oidc", "token", "eyJhbGciOiJFUzI1NiJ9.e30.AAAA"),
         seed("definitions", "issuer", "[issuers.staff]\nurl = 'https://id'\naudience = 'a'\nusers.ann = ['7']\n"),
+        seed(
+            "summary",
+            "shop",
+            r#"{"version":"1","console_url":"https://a:1","interval_seconds":30,"dead_letters":1,"in_doubt":2,
+            "alerts":[{"urgent":true,"title":"a","text":"b"}],"queues":[{"name":"q","messages":3}]}"#,
+        ),
         seed("trace_context", "sampled", "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01\nshop=1,a@b=c"),
         seed("trace_context", "later", "fe-00000000000000000000000000000001-0000000000000001-00-more"),
         seed("odbc", "address", "odbc://shop%5Capp@Main shop?dialect=oracle&commits-are-durable"),

@@ -1,0 +1,75 @@
+//! The summaries behind the console's page "Machines". They are ordinary messages, so routes, permissions, replication
+//! and backups apply to them.
+//!
+//! ```text
+//!  each machine                       the central server
+//!  sending --> handfast-reports@hq --> handfast-reports --> collecting --> handfast-reports-latest --> latest
+//! ```
+
+mod collecting;
+pub mod latest;
+mod sending;
+pub mod summary;
+
+use std::sync::Mutex;
+
+use handfast_client::{NotCommitted, ReceiveError, RequestError, SendError};
+use handfast_protocol::Gauge;
+
+pub use self::collecting::collect;
+pub use self::sending::{ReportQueue, Reporting};
+use crate::mutex::lock;
+
+/// A server that has this queue consumes all its messages. The name is fixed, so that a mistyped flag cannot mix
+/// summaries with an application's messages.
+pub const INCOMING_QUEUE: &str = "handfast-reports";
+
+/// Holds one message for each machine, which never expires.
+pub const LATEST_QUEUE: &str = "handfast-reports-latest";
+
+#[derive(Debug, thiserror::Error)]
+enum ReportError {
+    #[error(transparent)]
+    Request(#[from] RequestError),
+    #[error(transparent)]
+    Send(#[from] SendError),
+    #[error(transparent)]
+    Receive(#[from] ReceiveError),
+    #[error(transparent)]
+    Commit(#[from] NotCommitted),
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+    #[error("{0}")]
+    Refused(String),
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+struct MachineCounts {
+    listed: usize,
+    silent: usize,
+}
+
+/// The results of the last rounds of sending and collecting.
+#[derive(Debug, Default)]
+pub struct ReportStatus {
+    counts: Mutex<MachineCounts>,
+    /// Why this server's last summary was refused.
+    refusal: Mutex<Option<String>>,
+}
+
+impl ReportStatus {
+    /// A follower neither sends nor collects, so its gauges are 0.
+    pub(crate) fn gauges(&self, is_leading: bool) -> [Gauge; 3] {
+        let MachineCounts { listed, silent } = if is_leading { *lock(&self.counts) } else { MachineCounts::default() };
+        let is_refused = is_leading && lock(&self.refusal).is_some();
+        [
+            Gauge::new("machines_reporting", "Machines that report to this server, silent ones included", listed),
+            Gauge::new("machines_silent", "Machines whose summaries have stopped arriving", silent),
+            Gauge::new("report_refused", "1 while the summaries for --report-to are refused", u64::from(is_refused)),
+        ]
+    }
+
+    pub fn refusal(&self) -> Option<String> {
+        lock(&self.refusal).clone()
+    }
+}
