@@ -130,14 +130,10 @@ export class Turns {
     return { granted, leave };
   }
 
-  async run<T>(action: () => Promise<T>): Promise<T> {
-    const { granted, leave } = this.request();
-    try {
-      await granted;
-      return await action();
-    } finally {
-      leave();
-    }
+  run<T>(action: () => Promise<T>): Promise<T> {
+    const running = this.#last.then(action);
+    this.#last = running.then(ignore, ignore);
+    return running;
   }
 }
 

@@ -133,7 +133,7 @@ class Reader {
 
   message(name: string, end: number): Fields {
     const { byTag, defaults, lists } = layoutOf(name);
-    const fields = { ...defaults };
+    const fields: Fields = Object.assign({}, defaults);
     for (const list of lists) {
       fields[list] = [];
     }

@@ -289,8 +289,12 @@ export abstract class Branch {
       const remedy = `do not call ${method}(), or ${USE_WITHIN}`;
       throw new HandfastError(`${this.name} has joined a transaction, which ends it; ${remedy}`);
     };
-    const refused = Object.fromEntries(methods.map((method) => [method, refuse(method)]));
-    return { ...refused, release: ignore, [Symbol.dispose]: ignore, [Symbol.asyncDispose]: ignore };
+    const all: Record<PropertyKey, unknown> = { release: ignore };
+    all[Symbol.dispose] = all[Symbol.asyncDispose] = ignore;
+    for (const method of methods) {
+      all[method] = refuse(method);
+    }
+    return all;
   }
 }
 

@@ -54,7 +54,7 @@ export class Loan {
     if (!this.#replaced.has(name)) {
       this.#replaced.set(name, Object.getOwnPropertyDescriptor(this.connection, name));
     }
-    Object.defineProperty(this.connection, name, { ...descriptor, configurable: true });
+    Object.defineProperty(this.connection, name, { configurable: true, ...descriptor });
   }
 
   /**

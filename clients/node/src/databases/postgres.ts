@@ -141,7 +141,7 @@ export class PostgresBranch extends Branch {
       client.connection.prependListener(event, listener);
     }
     const query = (...given: unknown[]): unknown => this.#queryOfApplication(given);
-    this.connection = overriding(client, { ...this.refusing("connect", "end"), query });
+    this.connection = overriding(client, Object.assign(this.refusing("connect", "end"), { query }));
     // Code that keeps a reference to this function may call it after the end.
     const ownQuery = (...given: unknown[]): unknown => (this.#isLent ? query : this.#query)(...given);
     this.#loan.replace("query", { value: ownQuery, writable: true });
@@ -251,7 +251,9 @@ export class PostgresBranch extends Branch {
     const row = await (known ? this.#run(begin).then(() => known) : this.#identify(begin));
     const [id, onlyReads, session, role, user, mayFinish, ownLevel, conforming, pid] = row;
     this.#isConforming = conforming === "on";
-    joining.checkId(id);
+    if (!known) {
+      joining.checkId(id);
+    }
     if (onlyReads !== "f") {
       throw new JoinError(`${name} is a standby or read-only; connect to its primary, and let the connection write`);
     }
@@ -426,8 +428,8 @@ export class PostgresBranch extends Branch {
     return new Failure(text, { cause, kind: mayRecur ? BlameKind.UNKNOWN : BlameKind.OUTAGE });
   }
 
-  async #results(text: string): Promise<Result[]> {
-    const query = this.#query({ text, rowMode: "array", types: AS_TEXT }) as Promise<Result | Result[]>;
+  async #results(config: string | object): Promise<Result[]> {
+    const query = this.#query(config) as Promise<Result | Result[]>;
     const results = await this.limited(this.#session?.own(query) ?? query);
     return Array.isArray(results) ? results : [results];
   }
@@ -439,7 +441,7 @@ export class PostgresBranch extends Branch {
 
   /** Returns the first row that a statement gives. */
   async #row(text: string): Promise<Row> {
-    return (await this.#results(text)).flatMap(({ rows }) => rows)[0] ?? [];
+    return (await this.#results({ text, rowMode: "array", types: AS_TEXT })).flatMap(({ rows }) => rows)[0] ?? [];
   }
 }
 
