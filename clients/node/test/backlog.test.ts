@@ -91,6 +91,21 @@ test("prefetch locks the next orders, and the client's close gives them back wit
   await assertStored({ rows: booked, shipments: booked, counts: [[0, 0], [0, 0], [0, 0]] });
 });
 
+test("the consumers of a worker share 32 MiB for their prefetched messages", async (t) => {
+  t.mock.method(performance, "now", () => 0);
+  await clear();
+  // Each of 128 consumers gets 256 KiB, which is room for four of these orders.
+  await hf.sendMany("orders", Array<string>(20).fill("x".repeat(60_000)));
+  const [[worker], prefetched] = [loggingWorker(), [] as number[]];
+  worker.handler("shipments", { concurrency: 127, prefetch: 64 }, ignore);
+  worker.handler("orders", { prefetch: 64 }, async () => {
+    // This request follows the prefetch on the same session.
+    prefetched.push((await hf.queue("orders")).locked - 1);
+  });
+  await worker.run({ untilEmpty: true });
+  assert.equal(Math.max(...prefetched), 4);
+});
+
 test("a handler may do in a chain what it may do elsewhere", async (t) => {
   const clock = t.mock.method(performance, "now", () => 0);
   const steps: Step[] = [
