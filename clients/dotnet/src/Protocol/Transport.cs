@@ -135,6 +135,35 @@ internal sealed class Transport : IDisposable
         socket?.Dispose();
     }
 
+    /// <summary>Only Linux applies a socket's timeouts to its connect. A Timer would need the thread pool.</summary>
+    private static void ConnectWithin(Socket socket, IPEndPoint server, int withinMs)
+    {
+        var inTime = new TaskCompletionSource<bool>();
+        Background.Start("connect-timer", () =>
+        {
+            if (!inTime.Task.Wait(withinMs) && inTime.TrySetResult(false))
+            {
+                Close(socket);
+            }
+        });
+        try
+        {
+            socket.Connect(server);
+        }
+        catch (Exception) when (inTime.Task.IsCompleted)
+        {
+            // The timer has closed the socket.
+        }
+        finally
+        {
+            inTime.TrySetResult(true);
+        }
+        if (!inTime.Task.Result)
+        {
+            throw new SocketException((int)SocketError.TimedOut);
+        }
+    }
+
     private Socket ConnectToAny(IPAddress[] hosts, int port, int withinMs)
     {
         for (var index = 0; index < hosts.Length; index++)
@@ -144,9 +173,7 @@ internal sealed class Transport : IDisposable
                 var next = Replace(new(hosts[index].AddressFamily, SocketType.Stream, ProtocolType.Tcp));
                 next.NoDelay = true;
                 next.ReceiveTimeout = withinMs;
-                // Linux applies this to the connect.
-                next.SendTimeout = withinMs / Math.Min(2, hosts.Length);
-                next.Connect(hosts[index], port);
+                ConnectWithin(next, new(hosts[index], port), withinMs / Math.Min(2, hosts.Length));
                 return next;
             }
             catch (SocketException) when (index + 1 < hosts.Length)
