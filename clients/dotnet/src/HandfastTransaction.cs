@@ -114,7 +114,7 @@ public sealed partial class HandfastTransaction : QueueOperations, IDisposable
 
     /// <summary>
     /// Returns a token with which one other process can call <see cref="HandfastClient.JoinTransactionAsync"/>, once.
-    /// The commit rolls back unless that process has finished.
+    /// The commit rolls back unless that process has finished. A process that has joined can export too.
     /// </summary>
     public Task<string> ExportAsync(CancellationToken cancellationToken = default) =>
         Work.ExportAsync(cancellationToken);

@@ -53,6 +53,11 @@ internal static class QueueNames
             : [.. elements.Select((each, at) => new Element(text, $"element {at + 1}: ", host).Destination(each))];
     }
 
+    /// <summary>Returns the name that a machine has as a remote, or null if it can have none.</summary>
+    public static string? RemoteName(string machine) => Regex.IsMatch(machine, @"^[A-Za-z0-9_.:-]{1,48}\z")
+        ? Lower(machine).Replace('.', '-').Replace(':', '-')
+        : null;
+
     private static bool IsMsmq(string text) => text.IndexOfAny(MsmqMarks) >= 0
         || After(text, "formatname:", "direct=http://", "direct=https://") is not null;
 
@@ -87,8 +92,7 @@ internal static class QueueNames
         "directory" =>
             @"it needs Active Directory or the numbers that Windows gives to queues; use machine\private$\name",
         "no-such-queue" => "Handfast has no such queue",
-        "subqueue" =>
-            "Handfast has no subqueues; create a queue, and name it with: handfast queue set QUEUE --dead-letter OTHER",
+        "subqueue" => "a subqueue's name has none of ; @ % and is not DEADLETTER, DEADXACT or XACTONLY",
         "machine" => "a machine's name is 1 to 48 of the characters a-z 0-9 - _ . :",
         "queue" => $"a queue's name is 1 to {NameMax} characters with its @machine, "
             + "has no control characters and none of \\ ; + , \" and is no format name",
@@ -133,7 +137,7 @@ internal static class QueueNames
             var (main, suffix) = Cut(name, ';');
             var (machine, path) = Split(main, isFormatName: format is not null);
             var remote = Remote(machine);
-            var (queue, isJournal) = Queue(path, suffix is null ? null : Lower(suffix));
+            var (queue, isJournal) = Queue(path, suffix);
             var full = queue + remote;
             if (full.Count(each => !char.IsLowSurrogate(each)) > NameMax || IsMsmq(full)
                 || full.Any(each => char.IsControl(each) || each is '+' or '"'))
@@ -185,17 +189,16 @@ internal static class QueueNames
             {
                 return "";
             }
-            return Regex.IsMatch(name, @"^[a-z0-9_.:-]{1,48}\z")
-                ? "@" + name.Replace('.', '-').Replace(':', '-')
-                : throw Refuse("machine");
+            return "@" + (RemoteName(name) ?? throw Refuse("machine"));
         }
 
         private (string Queue, bool IsJournal) Queue(string path, string? suffix)
         {
             const string Journal = @"\journal$";
+            var keyword = suffix is null ? null : Lower(suffix);
             switch (Lower(path))
             {
-                case "system$" when suffix is "deadletter" or "deadxact":
+                case "system$" when keyword is "deadletter" or "deadxact":
                     return (DeadLetter, false);
                 case "system$" or "journal$":
                     throw Refuse("no-such-queue");
@@ -210,7 +213,13 @@ internal static class QueueNames
             {
                 throw Refuse("malformed");
             }
-            return suffix is null or "journal" ? (queue, isJournal || suffix is not null) : throw Refuse("subqueue");
+            if (keyword is null or "journal")
+            {
+                return (queue, isJournal || keyword is not null);
+            }
+            return keyword is "deadletter" or "deadxact" or "xactonly" || keyword.Any(each => each is ';' or '@' or '%')
+                ? throw Refuse("subqueue")
+                : (queue.Insert(Cut(queue, '@').Head.Length, "~" + suffix), false);
         }
     }
 }

@@ -93,13 +93,16 @@ public class QueueOperations : MessageSender
     /// Receives the message at a <see cref="ReceivedMessage.Place"/>. The server refuses if it is locked or gone.
     /// </summary>
     public Task<ReceivedMessage> ReceiveAtAsync(
-        string queue, string place, CancellationToken cancellationToken = default)
+        string queue, string place, CancellationToken cancellationToken = default) =>
+        TakeAtAsync(queue, place, null, cancellationToken);
+
+    /// <inheritdoc cref="Work.ReceiveAtAsync"/>
+    internal Task<ReceivedMessage> TakeAtAsync(string queue, string place, string? target, CancellationToken token)
     {
         var name = QueueNames.One(queue);
         var request = new Proto().Text(Wire.ReceiveAt.Queue, name)
             .Message(Wire.ReceiveAt.Place, ReceivedMessage.KeyOf(place));
-        return TraceSpan.EndWith(
-            TraceSpan.Receive(name, Work), Work.ReceiveAtAsync(remote, request, cancellationToken));
+        return TraceSpan.EndWith(TraceSpan.Receive(name, Work), Work.ReceiveAtAsync(remote, request, target, token));
     }
 
     /// <summary>Sends several messages in one request. The only option here is the wait for capacity.</summary>

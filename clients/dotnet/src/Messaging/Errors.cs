@@ -64,6 +64,7 @@ internal static class Errors
         RefusalCode.TransactionNotActive or RefusalCode.RolledBack => TransactionSequence,
         RefusalCode.Unknown or RefusalCode.NotLeader or RefusalCode.Stopping => ServiceNotAvailable,
         RefusalCode.Closed or RefusalCode.InDoubt => QueueNotAvailable,
+        RefusalCode.TokenInvalid => TransactionImport,
         RefusalCode.Resource => TransactionEnlist,
         _ => Generic,
     };

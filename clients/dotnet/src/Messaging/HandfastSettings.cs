@@ -4,7 +4,7 @@ namespace Handfast.Messaging;
 public static class HandfastSettings
 {
     private static readonly object Gate = new();
-    private static HandfastClient? client;
+    private static Machine? own;
     private static TypeList? binaryTypes;
 
     /// <summary>The URL of the server. Null stands for <c>HANDFAST_SERVER</c>.</summary>
@@ -15,7 +15,7 @@ public static class HandfastSettings
         {
             lock (Gate)
             {
-                (field, client) = (value, null);
+                (field, own) = (value, null);
             }
         }
     }
@@ -28,10 +28,13 @@ public static class HandfastSettings
         {
             lock (Gate)
             {
-                (field, client) = (value, null);
+                (field, own) = (value, null);
             }
         }
     }
+
+    /// <summary>The other machines whose queues the program reads: <c>Machines["berlin"] = (url, key)</c>.</summary>
+    public static MachineAddresses Machines { get; } = new();
 
     /// <summary>The key that signs messages with <see cref="Message.UseAuthentication"/>.</summary>
     public static PrivateKey? SigningKey { get; set; }
@@ -66,14 +69,16 @@ public static class HandfastSettings
 
     internal static TypeList BinaryTypeList => LazyInitializer.EnsureInitialized(ref binaryTypes, () => new([]));
 
-    /// <summary>The client whose sessions all queues share. Transactions keep the one with which they began.</summary>
-    internal static HandfastClient Client
+    internal static HandfastClient Client => Own.Client;
+
+    /// <summary>The own server, whose sessions its queues share. Transactions keep the one they began with.</summary>
+    internal static Machine Own
     {
         get
         {
             lock (Gate)
             {
-                return client ??= new(Server, Key) { Server = { IsOfMessaging = true } };
+                return own ??= new(null, Server, Key);
             }
         }
     }

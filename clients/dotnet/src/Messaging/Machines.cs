@@ -11,18 +11,9 @@ internal static class Machines
     /// <summary>A name of the own server that also works on other hosts.</summary>
     public static string OwnName => ReportedName ?? InferredNames.GetValue(HandfastSettings.Client, InferName);
 
-    /// <summary>The own server's <c>--name</c>, or null for a server below feature level 17.</summary>
-    private static string? ReportedName
-    {
-        get
-        {
-            var server = HandfastSettings.Client.Server;
-            var name = server.Name ?? Errors.Run(() => server.WithAsync(_ => Task.FromResult(server.Name), default));
-            return name is { Length: > 0 } ? name : null;
-        }
-    }
+    private static string? ReportedName => HandfastSettings.Own.ReportedName;
 
-    private static Guid OwnId => Errors.Run(() => HandfastSettings.Client.GetManagerIdAsync());
+    private static Guid OwnId => HandfastSettings.Own.Id;
 
     /// <summary>Returns the name of the remote that a machine stands for, or null for the own server.</summary>
     public static string? RemoteOf(string machineName)
@@ -33,17 +24,23 @@ internal static class Machines
         }
         var name = new QueuePath(machineName + @"\Deadletter$").Name;
         // Only the server knows its names. For one of them it answers about its own dead letters.
-        return QueuePath.Split(name).Remote is null ? null : QueuePath.Split(Resolve(name) ?? name).Remote;
+        return QueuePath.Split(name).Remote is null
+            ? null
+            : QueuePath.Split(Resolve(HandfastSettings.Own, name) ?? name).Remote;
     }
 
+    /// <summary>Returns the server of a machine, or null for another machine that has no entry.</summary>
+    public static Machine? Named(string machineName) =>
+        RemoteOf(machineName) is { } remote ? HandfastSettings.Machines.Find(remote) : HandfastSettings.Own;
+
     /// <summary>Returns the server's name for a queue, or null if it has no such queue for this user.</summary>
-    public static string? Resolve(string name)
+    public static string? Resolve(Machine machine, string name)
     {
         // A refused key has the same code as a missing permission, so connect first.
-        _ = OwnId;
+        _ = machine.Id;
         try
         {
-            return Errors.Run(() => HandfastSettings.Client.GetQueueAsync(name)).Name;
+            return machine.Ask(name, (client, queue) => client.GetQueueAsync(queue)).Name;
         }
         catch (MessageQueueException error) when (error.IsRefusal(RefusalCode.QueueNotFound))
         {
@@ -56,15 +53,13 @@ internal static class Machines
     }
 
     /// <summary>Fails as a send to the queue would.</summary>
-    public static void CheckSend(string name)
-    {
-        var room = new Proto().Text(Wire.AskRoom.Queue, name);
-        Errors.Run(() => HandfastSettings.Client.Server.AskAsync(Ask.AskRoom, room, default));
-    }
+    public static void CheckSend(Machine from, string name) => from.Ask(name, (client, queue) =>
+        client.Server.AskAsync(Ask.AskRoom, new Proto().Text(Wire.AskRoom.Queue, queue), default));
 
     public static Guid IdOf(string machineName) => RemoteOf(machineName) is not { } remote
         ? OwnId
         : All().Where(machine => machine.Name == remote).Select(machine => (Guid?)machine.Id).FirstOrDefault()
+            ?? HandfastSettings.Machines.Find(remote)?.Id
             ?? throw new MessageQueueException(
                 MessageQueueErrorCode.MachineNotFound, $"the server's directory has no machine {remote}");
 

@@ -20,14 +20,16 @@ public partial class Message
 
     internal void SetId(string handfastId) => Id = MessageId.ToMsmq(handfastId);
 
-    internal OutgoingMessage ToOutgoing(QueuePath destination)
+    /// <summary>Names all queues as the server does from which the message leaves.</summary>
+    internal OutgoingMessage ToOutgoing(Machine from, QueuePath destination)
     {
         if (DigitalSignature.Length + DestinationSymmetricKey.Length + SenderCertificate.Length > 0)
         {
             throw Errors.Unsupported("Handfast takes no certificate, signature or symmetric key with a message; "
                 + "set HandfastSettings.SigningKey, and UseAuthentication or UseEncryption");
         }
-        var types = EventsOf(AcknowledgeType) != 0 && HasLostAdministrationQueue(destination) ? 0 : AcknowledgeType;
+        var leaves = IsRemote(from.ToServer(destination.Destination));
+        var types = EventsOf(AcknowledgeType) != 0 && HasLostAdministrationQueue(from, leaves) ? 0 : AcknowledgeType;
         var acknowledge = EventsOf(types);
         var message = new OutgoingMessage(Serialize())
         {
@@ -35,25 +37,24 @@ public partial class Message
             CorrelationId = correlationId,
             Priority = (int)(priority ?? MessagePriority.Normal),
             Key = received is null ? null : KeyOf(received),
-            ResponseQueue = ResponseQueue?.Location.Name,
+            ResponseQueue = ResponseQueue is null ? null : from.ToServer(ResponseQueue.Location.Name),
             TimeToBeReceived = LimitOf(timeToBeReceived),
             TimeToReachQueue = LimitOf(timeToReachQueue),
             DropExpired = !UseDeadLetterQueue,
             DeadLetterAtSource = UseDeadLetterQueue,
             Journal = UseJournalQueue,
             Acknowledge = acknowledge,
-            AcknowledgeTo = acknowledge == 0 ? null : AdministrationQueueName(),
+            AcknowledgeTo = acknowledge == 0 ? null : from.ToServer(AdministrationQueueName()),
             AcknowledgeBody = acknowledge.HasFlag(Acknowledge.Failures),
-            TraceTo = UseTracing && IsRemote(destination.Destination) ? ReportQueueName() : null,
+            TraceTo = UseTracing && leaves ? ReportQueueName(from) : null,
             SignWith = UseAuthentication ? SigningKey() : null,
-            EncryptTo = UseEncryption ? RecipientOf(destination.Name) : null,
+            EncryptTo = UseEncryption ? RecipientOf(from, destination.Name) : null,
         };
         AddHeaders(message.Headers, types == TypesOf(acknowledge) ? 0 : types);
         // At another server, the name would stand for another queue.
-        if (acknowledge == 0 && !IsRemote(destination.Destination)
-            && AdministrationQueue?.Location.NameIfValid is { } name)
+        if (acknowledge == 0 && !leaves && AdministrationQueue?.Location.NameIfValid is { } name)
         {
-            message.Headers[AdministrationHeader] = Bytes.Of(name);
+            message.Headers[AdministrationHeader] = Bytes.Of(from.ToServer(name));
         }
         if (message.AcknowledgeBody && message.StoredBytes - message.Body.Length < CrowdedBytes)
         {
@@ -88,21 +89,21 @@ public partial class Message
 
     private static bool IsRemote(string name) => name.Contains("@");
 
-    private static string? ReportQueueName()
+    private static string? ReportQueueName(Machine from)
     {
         if (HandfastSettings.ReportQueue is { } path)
         {
-            return new QueuePath(path).Name;
+            return from.ToServer(new QueuePath(path).Name);
         }
         Warning.Once("UseTracing has no effect without HandfastSettings.ReportQueue");
         return null;
     }
 
-    private static PublicKey RecipientOf(string queue)
+    private static PublicKey RecipientOf(Machine from, string name)
     {
         try
         {
-            return Errors.Run(() => HandfastSettings.Client.GetRecipientAsync(queue));
+            return from.Ask(name, (client, queue) => client.GetRecipientAsync(queue));
         }
         catch (MessageQueueException error) when (error.InnerException is BadEncryptionException cause)
         {
@@ -124,19 +125,19 @@ public partial class Message
         MessageQueueErrorCode.InsufficientProperties, "a message with an AcknowledgeType needs an AdministrationQueue");
 
     /// <summary>Whether a received message asks for acknowledgments that this send cannot ask for again.</summary>
-    private bool HasLostAdministrationQueue(QueuePath destination)
+    private bool HasLostAdministrationQueue(Machine from, bool leaves)
     {
         var name = AdministrationQueueName();
-        if (name != received?.AcknowledgeTo)
+        if (received?.AcknowledgeTo is not { } asked || name != Home.FromServer(asked))
         {
             return false;
         }
         try
         {
             // A remote acknowledges only to the server from which it has the message.
-            if (!IsRemote(name) || !IsRemote(destination.Destination))
+            if (!IsRemote(from.ToServer(name)) || !leaves)
             {
-                Machines.CheckSend(name);
+                Machines.CheckSend(from, name);
                 return false;
             }
         }

@@ -9,10 +9,11 @@ public partial class Message
     private const Acknowledgment Rejected = (Acknowledgment)0xC004;
 
     private readonly ReceivedMessage? received;
+    private readonly Machine? readAt;
 
-    internal Message(ReceivedMessage message, MessagePropertyFilter filter)
+    internal Message(ReceivedMessage message, Machine machine, MessagePropertyFilter filter)
     {
-        received = message;
+        (received, readAt) = (message, machine);
         Id = IdOf(message);
         correlationId = message.CorrelationId;
         Label = Returned(message, LabelHeader) ?? message.Label;
@@ -56,7 +57,7 @@ public partial class Message
     public DateTime SentTime => Received.SentAt.LocalDateTime;
 
     /// <summary>The queue to which the message was sent, also for a dead letter.</summary>
-    public MessageQueue DestinationQueue => field ??= new(QueuePath.Of(OriginalQueue));
+    public MessageQueue DestinationQueue => field ??= new(QueuePath.Of(Home.FromServer(OriginalQueue)));
 
     /// <summary>Grows in queue order: 7 less the priority in bits 56 to 58, and the sequence below.</summary>
     public long LookupId => Browser.LookupIdOf(Received);
@@ -69,7 +70,7 @@ public partial class Message
             try
             {
                 return Header(Received, Signature.Header) is not null
-                    && Errors.Run(() => HandfastSettings.Client.VerifyAsync(Received, OriginalQueue)) is not null;
+                    && Errors.Run(() => Home.Client.VerifyAsync(Received, OriginalQueue)) is not null;
             }
             catch (MessageQueueException error) when (error.InnerException is BadSignatureException)
             {
@@ -84,7 +85,9 @@ public partial class Message
     public long SenderVersion => received is null ? throw NotReceived() : 0x10;
 
     /// <summary>The name of the machine that took the message first, or its id if no directory has it.</summary>
-    public string SourceMachine => field ??= Machines.NameOf(MessageId.Manager(Received.Id));
+    public string SourceMachine => field ??= Home.Remote is { } remote && Home.Id == MessageId.Manager(Received.Id)
+        ? remote
+        : Machines.NameOf(MessageId.Manager(Received.Id));
 
     /// <summary>The id of the transaction's first message. Without a boundary, it is the message's own.</summary>
     public string TransactionId => received?.Boundary is { } boundary
@@ -100,6 +103,9 @@ public partial class Message
         received?.Boundary?.Flag(Wire.TransactionBoundary.IsLast) ?? received is not null;
 
     internal ReceivedMessage Received => received ?? throw NotReceived();
+
+    /// <summary>The server whose names of queues and whose signing keys apply to the message.</summary>
+    private Machine Home => readAt is { Remote: not null } ? readAt : HandfastSettings.Own;
 
     private string OriginalQueue => Received.DeadLetter?.Queue ?? Received.Queue;
 
@@ -155,7 +161,7 @@ public partial class Message
             ? key
             : message.Key;
 
-    private static MessageQueue? QueueOf(string? name) => name is null ? null : new(QueuePath.Of(name));
+    private MessageQueue? QueueOf(string? name) => name is null ? null : new(QueuePath.Of(Home.FromServer(name)));
 
     private static byte[]? Header(ReceivedMessage message, string name) =>
         message.Headers.TryGetValue(name, out var value) ? value : null;

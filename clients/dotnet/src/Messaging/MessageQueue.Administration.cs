@@ -18,7 +18,7 @@ public partial class MessageQueue
         {
             settings[PublicSetting] = "true";
         }
-        Errors.Run(() => HandfastSettings.Client.CreateQueueAsync(location.Name, settings));
+        Machine.Of(location.Name).Ask(location.Name, (client, queue) => client.CreateQueueAsync(queue, settings));
         return new(location);
     }
 
@@ -26,7 +26,7 @@ public partial class MessageQueue
     public static MessageQueue Create(string path, bool transactional) => Create(path);
 
     /// <summary>Is false also for a queue on which the user has no permission at all.</summary>
-    /// <remarks>Only a remote knows its private queues, so each of them counts as existing.</remarks>
+    /// <remarks>Each private queue of a remote without an entry in the settings counts as existing.</remarks>
     public static bool Exists(string path)
     {
         var location = Checked(path);
@@ -34,19 +34,27 @@ public partial class MessageQueue
         {
             return location.FindByLabel() is not null;
         }
-        return location.IsPublic && Machines.IsOnOtherMachine(location)
+        var home = Machine.Of(location.Name);
+        return home.Remote is null && location.IsPublic && Machines.IsOnOtherMachine(location)
             ? Machines.Find(location) is not null
-            : Machines.Resolve(QueuePath.Whole(location.Name)) is not null;
+            : Machines.Resolve(home, QueuePath.Whole(location.Name)) is not null;
     }
 
     /// <summary>Deletes a queue, and discards its messages and its journal.</summary>
-    public static void Delete(string path) =>
-        Errors.Run(() => HandfastSettings.Client.DeleteQueueAsync(Checked(path).Name, discard: true));
+    public static void Delete(string path)
+    {
+        var name = Checked(path).Name;
+        Machine.Of(name).Ask(name, (client, queue) => client.DeleteQueueAsync(queue, discard: true));
+    }
 
-    /// <summary>Lists the queues of the own server that are neither public nor temporary.</summary>
-    public static MessageQueue[] GetPrivateQueuesByMachine(string machineName) => Machines.RemoteOf(machineName) is null
-        ? [.. OwnQueues().Where(queue => !IsPublic(queue)).Select(queue => new MessageQueue(QueuePath.Of(queue.Name)))]
-        : throw Errors.Unsupported($"only {machineName} knows its private queues; set HandfastSettings.Server to it");
+    /// <summary>Lists the queues of a machine that are neither public nor temporary.</summary>
+    public static MessageQueue[] GetPrivateQueuesByMachine(string machineName)
+    {
+        var machine = Machines.Named(machineName) ?? throw Errors.Unsupported(
+            $"only {machineName} knows its private queues; add it to HandfastSettings.Machines");
+        var names = QueuesOf(machine).Where(queue => !IsPublic(queue)).Select(queue => machine.FromServer(queue.Name));
+        return [.. names.Select(name => new MessageQueue(QueuePath.Of(name)))];
+    }
 
     public static MessageQueue[] GetPublicQueues() => GetPublicQueues(new MessageQueueCriteria());
 
@@ -65,7 +73,7 @@ public partial class MessageQueue
         criteria ??= new();
         var machine = criteria.Machine;
         var remote = machine is null ? null : Machines.RemoteOf(machine);
-        var own = remote is null ? OwnQueues() : [];
+        var own = remote is null ? QueuesOf(HandfastSettings.Own) : [];
         var found = own
             .Where(IsPublic)
             .Where(queue => criteria.Admits(Setting(queue, "label") ?? "", CategoryOf(Setting(queue, "type"))))
@@ -93,7 +101,7 @@ public partial class MessageQueue
     public static MessageQueueEnumerator GetMessageQueueEnumerator(MessageQueueCriteria? criteria) =>
         new(criteria ?? new());
 
-    /// <summary>The queue manager's id of the own server, or of a machine of its directory.</summary>
+    /// <summary>The queue manager's id of the own server, or of a machine of its directory or the settings.</summary>
     public static Guid GetMachineId(string machineName) => Machines.IdOf(machineName);
 
     public static SecurityContext GetSecurityContext() => new(HandfastSettings.SigningKey);
@@ -101,7 +109,11 @@ public partial class MessageQueue
     public void Purge()
     {
         CheckAccess(AccessMode.HasFlag(QueueAccessMode.Receive), "purge");
-        Errors.Run(() => HandfastSettings.Client.PurgeQueueAsync(Location.Name));
+        if (!IsAdmin)
+        {
+            OutgoingQueues.Warn(Home, Location.Name);
+        }
+        Home.Ask(Location.Name, (client, queue) => client.PurgeQueueAsync(queue));
     }
 
     public void SetPermissions(string user, MessageQueueAccessRights rights) =>
@@ -111,13 +123,13 @@ public partial class MessageQueue
         SetPermissions(new MessageQueueAccessControlEntry(new(Check.NotNull(user, nameof(user))), rights, entryType));
 
     public void SetPermissions(MessageQueueAccessControlEntry ace) =>
-        Permissions.Change(Location.Name, [Check.NotNull(ace, nameof(ace))]);
+        Permissions.Change(Home, Location.Name, [Check.NotNull(ace, nameof(ace))]);
 
     public void SetPermissions(AccessControlList dacl) =>
-        Permissions.Change(Location.Name, [.. Check.NotNull(dacl, nameof(dacl)).Cast<AccessControlEntry>()]);
+        Permissions.Change(Home, Location.Name, [.. Check.NotNull(dacl, nameof(dacl)).Cast<AccessControlEntry>()]);
 
     /// <summary>Leaves permissions to the queue's owner and the administrators alone.</summary>
-    public void ResetPermissions() => Permissions.Reset(Location.Name);
+    public void ResetPermissions() => Permissions.Reset(Home, Location.Name);
 
     private static QueuePath Checked(string path) => Check.NotNull(path, nameof(path)).Length > 0
         ? new(path)
@@ -125,9 +137,9 @@ public partial class MessageQueue
 
     private static bool IsPublic(QueueInfo queue) => queue.Settings.ContainsKey(PublicSetting);
 
-    private static List<QueueInfo> OwnQueues() =>
+    private static List<QueueInfo> QueuesOf(Machine machine) =>
     [
-        .. Errors.Run(() => HandfastSettings.Client.GetQueuesAsync())
+        .. Errors.Run(() => machine.Client.GetQueuesAsync())
             .Where(queue => queue.Name != "dead-letter" && !queue.IsTemporary && !queue.Name.Contains("@")),
     ];
 }

@@ -128,10 +128,11 @@ public partial class MessageQueue
         ? throw new ArgumentException("a size is between zero and MessageQueue.InfiniteQueueSize", nameof(value))
         : value == InfiniteQueueSize ? "none" : Math.Max(1, value * 1024).ToString(CultureInfo.InvariantCulture);
 
-    private QueueInfo Show() => Errors.Run(() => HandfastSettings.Client.GetQueueAsync(QueuePath.Whole(Location.Name)));
+    private QueueInfo Show() =>
+        Home.Ask(QueuePath.Whole(Location.Name), (client, queue) => client.GetQueueAsync(queue));
 
     /// <summary>Returns null for a default. The directory knows three settings of other machines' queues.</summary>
-    private string? Setting(string name) => (name, Machines.Find(Location)) switch
+    private string? Setting(string name) => (name, Home.Remote is null ? Machines.Find(Location) : null) switch
     {
         ("label", { } listed) => listed.Label,
         ("type", { } listed) => listed.Type,
@@ -139,8 +140,8 @@ public partial class MessageQueue
         _ => Setting(Show(), name),
     };
 
-    private void Set(string name, string value) => Errors.Run(() =>
-        HandfastSettings.Client.SetQueueAsync(Location.Name, new Dictionary<string, string> { [name] = value }));
+    private void Set(string name, string value) => Home.Ask(Location.Name, (client, queue) =>
+        client.SetQueueAsync(queue, new Dictionary<string, string> { [name] = value }));
 
     private void Require(bool signed, bool encrypted) => Set("require", (signed, encrypted) switch
     {

@@ -112,7 +112,7 @@ public partial class MessageQueue : Component
     public bool CanWrite => IsAllowed(() =>
     {
         CheckAccess(AccessMode.HasFlag(QueueAccessMode.Send), "send");
-        Array.ForEach(Location.Destination.Split(','), Machines.CheckSend);
+        Array.ForEach(Location.Destination.Split(','), name => Machines.CheckSend(HandfastSettings.Own, name));
     });
 
     public IntPtr ReadHandle => throw Errors.NoHandle();
@@ -121,8 +121,20 @@ public partial class MessageQueue : Component
 
     internal QueuePath Location { get; private set; }
 
+    /// <summary>Whether the path of another machine's queue stands for the local outgoing queue, as in MSMQ.</summary>
+    internal bool IsAdmin => AccessMode is QueueAccessMode.PeekAndAdmin or QueueAccessMode.ReceiveAndAdmin;
+
+    /// <summary>The server of all calls but sends.</summary>
+    private Machine Home => IsAdmin ? HandfastSettings.Own : Machine.Of(Location.Name);
+
     /// <summary>Closes the idle sessions of the process.</summary>
-    public static void ClearConnectionCache() => HandfastSettings.Client.Server.CloseIdle();
+    public static void ClearConnectionCache()
+    {
+        foreach (var machine in HandfastSettings.Machines.All.Append(HandfastSettings.Own))
+        {
+            machine.Client.Server.CloseIdle();
+        }
+    }
 
     /// <summary>Ends waiting calls with <c>OperationCanceled</c>. A later call opens the queue again.</summary>
     public void Close()
@@ -192,7 +204,8 @@ public partial class MessageQueue : Component
         var content = label is null ? Check.NotNull(obj, nameof(obj)) : obj;
         var message = content as Message ?? DefaultPropertiesToSend.Wrap(content, Formatter!);
         message.Label = label ?? message.Label;
-        var (destination, outgoing) = (Location.Destination, message.ToOutgoing(Location));
+        var from = work?.Coordinator() ?? HandfastSettings.Own;
+        var (destination, outgoing) = (from.ToServer(Location.Destination), message.ToOutgoing(from, Location));
         outgoing.AsksForBoundary = isTransactional;
         var options = new SendOptions
         {
@@ -201,7 +214,7 @@ public partial class MessageQueue : Component
         try
         {
             message.SetId(work is null
-                ? Errors.Run(() => HandfastSettings.Client.SendAsync(destination, outgoing, options))
+                ? Errors.Run(() => from.Client.SendAsync(destination, outgoing, options))
                 : work.Run(transaction => transaction.SendAsync(destination, outgoing)));
         }
         catch (ArgumentException error)
@@ -220,7 +233,7 @@ public partial class MessageQueue : Component
         lock (gate)
         {
             CheckAccess((AccessMode & allowing) != 0, isReceive ? "receive" : "peek");
-            return reader ??= new(this, Location.Name, DenySharedReceive);
+            return reader ??= new(this, Home, Location.Name, DenySharedReceive);
         }
     }
 

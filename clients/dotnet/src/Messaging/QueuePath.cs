@@ -92,6 +92,9 @@ internal sealed class QueuePath(string text)
         return at < 0 ? (name, null) : (whole.Substring(0, at) + suffix, whole.Substring(at + 1));
     }
 
+    /// <summary>The reverse of <see cref="Split"/>.</summary>
+    public static string At(string queue, string remote) => queue.Insert(Whole(queue).Length, "@" + remote);
+
     /// <summary>The name of the queue that owns a journal, or else the name itself.</summary>
     public static string Whole(string name) =>
         name.EndsWith(JournalSuffix, AnyCase) ? name.Substring(0, name.Length - JournalSuffix.Length) : name;
@@ -108,7 +111,8 @@ internal sealed class QueuePath(string text)
     /// <summary>Asks the server until the queue has been found once.</summary>
     public void CheckExists()
     {
-        if (!isKnownToExist && Names.Find(name => Machines.Resolve(Whole(name)) is null) is { } missing)
+        if (!isKnownToExist
+            && Names.Find(name => Machines.Resolve(Machine.Of(name), Whole(name)) is null) is { } missing)
         {
             var problem = $"there is no queue {missing}, or the user has no permission on it";
             throw new MessageQueueException(MessageQueueErrorCode.QueueNotFound, problem);

@@ -64,6 +64,8 @@ internal sealed partial class Work(
 
     public string? Id { get; private set; }
 
+    public bool IsDependent => dependent != 0;
+
     /// <summary>Whether a receive waits for a message that is delayed for a retry, and does not pass it.</summary>
     public bool IsInOrder { get; set; }
 
@@ -135,14 +137,23 @@ internal sealed partial class Work(
                 : batch;
         }, token));
 
-    public Task<ReceivedMessage> ReceiveAtAsync(string? remote, Proto request, CancellationToken token) =>
+    /// <summary>Also moves the message if there is a target. No commit can then have the receive alone.</summary>
+    public Task<ReceivedMessage> ReceiveAtAsync(
+        string? remote, Proto request, string? target, CancellationToken token) =>
         InTurnAsync(async stop =>
         {
             var (from, named) = await BeginAsync(remote, stop).ConfigureAwait(false);
             var receive = from.AskAsync(Ask.ReceiveAt, request.Message(Wire.ReceiveAt.Transaction, named));
             var answer = await MayBeRefusedAsync("a receive", receive).ConfigureAwait(false);
             var take = TakeAsync(from, answer.Text(Wire.Received.Queue), answer);
-            return (await MustSucceedAsync("a receive", take).ConfigureAwait(false))[0];
+            var message = (await MustSucceedAsync("a receive", take).ConfigureAwait(false))[0];
+            if (target is not null)
+            {
+                var move = message.Reference(Wire.MoveMessage.Id, Wire.MoveMessage.Key)
+                    .ExplicitText(Wire.MoveMessage.Queue, target).Message(Wire.MoveMessage.Transaction, named);
+                await MustSucceedAsync("a move", from.AskAsync(Ask.MoveMessage, move)).ConfigureAwait(false);
+            }
+            return message;
         }, token);
 
     /// <summary>Receives one message and commits. A cancellation cannot come between the two.</summary>
@@ -229,9 +240,7 @@ internal sealed partial class Work(
     public Task<string> ExportAsync(CancellationToken token) =>
         InTurnAsync(async stop =>
         {
-            var (own, _) = dependent == 0
-                ? await BeginAsync(null, stop).ConfigureAwait(false)
-                : throw new InvalidOperationException("only the owner exports; ask it for another token");
+            var (own, _) = await BeginAsync(null, stop).ConfigureAwait(false);
             isShared = true;
             var export = own.AskAsync(Ask.ExportTransaction, new Proto().Text(Wire.ExportTransaction.Gtrid, Id));
             return (await MayBeRefusedAsync("the export", export).ConfigureAwait(false)).Text(Wire.Exported.Token);

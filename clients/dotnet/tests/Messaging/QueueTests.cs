@@ -55,7 +55,7 @@ internal static class QueueTests
 
         Fails(UnsupportedFormatNameOperation, () => new MessageQueue(paths[^1]).Receive());
         Refused(UnsupportedFormatNameOperation, "FormatName:MULTICAST=234.1.1.1:8001");
-        Refused(UnsupportedFormatNameOperation, queue.Path + ";poison");
+        Refused(UnsupportedFormatNameOperation, queue.Path + ";XACTONLY");
         Refused(IllegalFormatName, "FormatName:DIRECT=OS:nothing");
         Refused(IllegalQueuePathName, @".\private$\");
         Refused(IllegalQueuePathName, "");

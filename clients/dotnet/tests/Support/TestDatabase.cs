@@ -3,7 +3,7 @@ using System.Text.Json.Nodes;
 
 namespace Handfast.Tests;
 
-/// <summary>A database of the shared server. Its table <c>booking (body)</c> refuses the body "bad".</summary>
+/// <summary>A database of a test server. Its table <c>booking (body)</c> refuses the body "bad".</summary>
 internal sealed record TestDatabase(string Name, string Url)
 {
     /// <summary>The database that <c>HANDFAST_TEST_POSTGRES</c> names, if any. The tests share it.</summary>
@@ -12,14 +12,16 @@ internal sealed record TestDatabase(string Name, string Url)
     /// <summary>The same for <c>HANDFAST_TEST_MARIADB</c>.</summary>
     public static TestDatabase? Mariadb => field ??= Named("HANDFAST_TEST_MARIADB");
 
+    private static Uri OdbcUrl => new(Environment.GetEnvironmentVariable("HANDFAST_TEST_ODBC")
+        ?? throw new InvalidOperationException("set HANDFAST_TEST_ODBC to the URL of a PostgreSQL"));
+
     /// <summary>
     /// Creates a database for each dialect in the PostgreSQL that <c>HANDFAST_TEST_ODBC</c> names, and registers them
     /// as ODBC resources.
     /// </summary>
     public static TestDatabase[] Odbc(params string[] dialects)
     {
-        var url = new Uri(Environment.GetEnvironmentVariable("HANDFAST_TEST_ODBC")
-            ?? throw new InvalidOperationException("set HANDFAST_TEST_ODBC to the URL of a PostgreSQL"));
+        var url = OdbcUrl;
         var directory = TestServer.Shared.Directory;
         using var connection = Drivers.Open(url.OriginalString);
         var sources = Array.ConvertAll(dialects, dialect =>
@@ -35,13 +37,27 @@ internal sealed record TestDatabase(string Name, string Url)
         });
         // A qualification mostly waits.
         var added = sources.Select(name => Task.Factory.StartNew(
-            () => Register($"{new Uri(url, name)}", $"odbc://{name}", "--dialect-file", $"{directory}/{name}.toml"),
+            () => Register(
+                TestServer.Shared,
+                $"{new Uri(url, name)}", $"odbc://{name}", "--dialect-file", $"{directory}/{name}.toml"),
             TaskCreationOptions.LongRunning));
         return Task.WhenAll(added).GetAwaiter().GetResult();
     }
 
+    /// <summary>Creates a database in that PostgreSQL, and registers it for two-phase commit.</summary>
+    public static TestDatabase TwoPhase()
+    {
+        var name = $"stock_{Guid.NewGuid():N}"[..16];
+        using var connection = Drivers.Open(OdbcUrl.OriginalString);
+        connection.Execute($"create database {name}");
+        return Register(TestServer.Shared, $"{new Uri(OdbcUrl, name)}", null, "--two-phase");
+    }
+
     /// <summary>Creates a SQLite file.</summary>
-    public static TestDatabase Sqlite() => Register($"sqlite:{TestServer.Shared.Directory}/{Guid.NewGuid():N}.db");
+    public static TestDatabase Sqlite() => Sqlite(TestServer.Shared);
+
+    public static TestDatabase Sqlite(TestServer server) =>
+        Register(server, $"sqlite:{server.Directory}/{Guid.NewGuid():N}.db");
 
     public DbConnection Open() => Drivers.Open(Url);
 
@@ -53,21 +69,21 @@ internal sealed record TestDatabase(string Name, string Url)
     }
 
     private static TestDatabase? Named(string variable) =>
-        Environment.GetEnvironmentVariable(variable) is { } url ? Register(url) : null;
+        Environment.GetEnvironmentVariable(variable) is { } url ? Register(TestServer.Shared, url) : null;
 
-    private static TestDatabase Register(string url, string? address = null, params string[] flags)
+    private static TestDatabase Register(TestServer server, string url, string? address = null, params string[] flags)
     {
         var database = new TestDatabase($"db-{Guid.NewGuid():N}"[..16], url);
         using (var connection = database.Open())
         {
             connection.Execute("create table booking (body text check (body <> 'bad'))");
         }
-        TestServer.Shared.Run(["resource", "add", database.Name, "--database", address ?? url, .. flags]);
+        server.Run(["resource", "add", database.Name, "--database", address ?? url, .. flags]);
         // The server refuses a resource until it has reached it.
-        Assert.True(SpinWait.SpinUntil(database.IsAttached, Assert.Patience));
+        Assert.True(SpinWait.SpinUntil(() => database.IsAttached(server), Assert.Patience));
         return database;
     }
 
-    private bool IsAttached() => JsonNode.Parse(TestServer.Shared.Run("resource", "list", "--output", "json"))!
+    private bool IsAttached(TestServer server) => JsonNode.Parse(server.Run("resource", "list", "--output", "json"))!
         .AsArray().Any(each => (string?)each!["name"] == Name && (bool)each["attached"]!);
 }

@@ -5,23 +5,30 @@ internal sealed class Reader : IDisposable
 {
     private static readonly TimeSpan PauseAfterFailure = TimeSpan.FromMilliseconds(100);
 
-    private readonly HandfastClient client = HandfastSettings.Client;
     private readonly CancellationTokenSource closing = new();
     private readonly object gate = new();
     private readonly PendingReceives pending = new();
     private readonly MessageQueue owner;
+    private readonly Machine machine;
+
+    /// <summary>The queue's name at its machine.</summary>
     private readonly string queue;
+
+    /// <summary>What the program has to set if this is an outgoing queue. The first use warns.</summary>
+    private readonly Lazy<string?> remedy;
     private readonly Browser browser;
     private readonly Exclusivity? exclusivity;
     private int calls;
     private volatile State state;
     private volatile bool hasExisted;
 
-    public Reader(MessageQueue owner, string queue, bool isExclusive)
+    public Reader(MessageQueue owner, Machine machine, string name, bool isExclusive)
     {
-        (this.owner, this.queue) = (owner, queue);
-        browser = new(client, queue, closing.Token);
-        exclusivity = isExclusive ? new(client, queue) : null;
+        (this.owner, this.machine, queue) = (owner, machine, machine.ToServer(name));
+        remedy = new(
+            () => owner.IsAdmin ? null : OutgoingQueues.Warn(machine, name), LazyThreadSafetyMode.PublicationOnly);
+        browser = new(machine.Client, queue, closing.Token);
+        exclusivity = isExclusive ? new(machine.Client, queue) : null;
     }
 
     /// <summary>How the latest call has ended.</summary>
@@ -107,6 +114,11 @@ internal sealed class Reader : IDisposable
         .Select(match => TakeAt(Browser.LookupIdOf(match), deadline, work))
         .FirstOrDefault(message => message is not null));
 
+    /// <summary>Returns false if the queue has no such message that is free.</summary>
+    public bool Move(long lookupId, string target, SharedTransaction? work) =>
+        Call(() => browser.At(lookupId)) is not null
+        && Call(() => TakeAt(lookupId, default, work, machine.ToServer(target)), hasTarget: true) is not null;
+
     /// <summary>Returns when the waiting calls have ended, so that no later message is taken.</summary>
     public void Dispose()
     {
@@ -146,15 +158,18 @@ internal sealed class Reader : IDisposable
         }
     }
 
-    private T Call<T>(Func<T> read)
+    /// <summary>With <paramref name="hasTarget"/>, a queue that is not found is the target of a move.</summary>
+    private T Call<T>(Func<T> read, bool hasTarget = false)
     {
         lock (gate)
         {
             calls += closing.IsCancellationRequested ? throw Errors.Closed() : 1;
         }
+        string? advice = null;
         try
         {
-            SharedTransaction.SettleLastReceiver(queue);
+            advice = remedy.Value;
+            SharedTransaction.SettleLastReceiver(machine.FromServer(queue));
             exclusivity?.Acquire();
             var result = read();
             (state, hasExisted) = (State.Working, true);
@@ -163,10 +178,14 @@ internal sealed class Reader : IDisposable
         catch (MessageQueueException error)
         {
             state = State.Failed;
-            if (hasExisted && error.IsRefusal(RefusalCode.QueueNotFound))
+            if (hasExisted && !hasTarget && error.IsRefusal(RefusalCode.QueueNotFound))
             {
                 throw new MessageQueueException(
                     MessageQueueErrorCode.QueueDeleted, error.Message, error.InnerException);
+            }
+            if (advice is not null && error.InnerException is RefusedException refused)
+            {
+                throw new MessageQueueException(error.MessageQueueErrorCode, $"{error.Message}; {advice}", refused);
             }
             throw;
         }
@@ -181,7 +200,7 @@ internal sealed class Reader : IDisposable
     }
 
     private Message Wrap(ReceivedMessage message) =>
-        new Message(message, owner.MessageReadPropertyFilter).WithFormatterOf(owner);
+        new Message(message, machine, owner.MessageReadPropertyFilter).WithFormatterOf(owner);
 
     private MessageQueueException AlreadyReceived() =>
         new(MessageQueueErrorCode.MessageAlreadyReceived, $"the message at the cursor is no longer in {queue}");
@@ -214,13 +233,13 @@ internal sealed class Reader : IDisposable
         return null;
     }
 
-    /// <summary>Returns null if another reader was first.</summary>
-    private Message? TakeAt(long lookupId, Deadline deadline, SharedTransaction? work)
+    /// <summary>Returns null if another reader was first. With a target, the message moves there.</summary>
+    private Message? TakeAt(long lookupId, Deadline deadline, SharedTransaction? work, string? target = null)
     {
         try
         {
-            return Take(work, deadline, async transaction =>
-                await transaction.ReceiveAtAsync(queue, Browser.PlaceOf(lookupId)).ConfigureAwait(false));
+            return Take(work, deadline, isMove: target is not null, receive: async transaction =>
+                await transaction.TakeAtAsync(queue, Browser.PlaceOf(lookupId), target, default).ConfigureAwait(false));
         }
         catch (MessageQueueException error) when (error.InnerException is RefusedException refused)
         {
@@ -235,17 +254,21 @@ internal sealed class Reader : IDisposable
     }
 
     private Message? Take(
-        SharedTransaction? given, Deadline deadline, Func<HandfastTransaction, Task<ReceivedMessage?>> receive)
+        SharedTransaction? given,
+        Deadline deadline,
+        Func<HandfastTransaction, Task<ReceivedMessage?>> receive,
+        bool isMove = false)
     {
-        var work = given ?? new SharedTransaction(client);
+        var work = given ?? new SharedTransaction(machine);
         try
         {
-            if (work.Receive(receive, exclusivity, deadline, closing.Token) is not { } received)
+            if (work.Receive(machine, receive, exclusivity, deadline, closing.Token) is not { } received)
             {
                 return null;
             }
-            work.NoteReceive(queue);
-            var message = Load(received, work);
+            work.NoteReceive(machine.FromServer(queue));
+            // A move needs no key for an encrypted body.
+            var message = isMove ? Wrap(received) : Load(received, work);
             if (given is null)
             {
                 if (closing.IsCancellationRequested)

@@ -7,27 +7,27 @@ internal static class Permissions
     private const string Administrators = "administrators";
 
     /// <summary>Changes nothing if an entry is not supported.</summary>
-    public static void Change(string queue, IReadOnlyList<AccessControlEntry> entries)
+    public static void Change(Machine home, string queue, IReadOnlyList<AccessControlEntry> entries)
     {
         var grants = entries.Select(GrantOf).ToList();
         foreach (var (account, give, take) in grants)
         {
-            if (!UsersOf(account).Any(user => TryGrant(queue, user, give, take)))
+            if (!UsersOf(account).Any(user => TryGrant(home, queue, user, give, take)))
             {
                 Warning.Once($"SetPermissions has no effect for {account}: the server has no such user or group");
             }
         }
     }
 
-    public static void Reset(string queue)
+    public static void Reset(Machine home, string queue)
     {
-        var server = HandfastSettings.Client.Server;
-        var show = new Proto().Text(Wire.ShowRights.Queue, queue);
+        var server = home.Client.Server;
+        var show = new Proto().Text(Wire.ShowRights.Queue, home.ToServer(queue));
         var lines = Errors.Run(() => server.AskAsync(Ask.ShowRights, show, default)).Messages(Wire.RightsLines.Lines);
         foreach (var line in lines)
         {
             var isOwner = line.Flag(Wire.RightsLine.IsOwner);
-            TryGrant(queue, line.Text(Wire.RightsLine.Name), give: isOwner ? All : 0, take: isOwner ? 0 : All);
+            TryGrant(home, queue, line.Text(Wire.RightsLine.Name), give: isOwner ? All : 0, take: isOwner ? 0 : All);
         }
     }
 
@@ -57,18 +57,18 @@ internal static class Permissions
 
     /// <summary>Returns false if the server has no such user or group.</summary>
     private static bool TryGrant(
-        string queue, string user, MessageQueueAccessRights give, MessageQueueAccessRights take)
+        Machine home, string queue, string user, MessageQueueAccessRights give, MessageQueueAccessRights take)
     {
         // The administrators have all permissions, and the server takes no grant for them.
         if (user == Administrators && take == 0)
         {
             return true;
         }
-        var grant = new Proto().Text(Wire.Grant.Queue, queue).Text(Wire.Grant.To, user)
+        var grant = new Proto().Text(Wire.Grant.Queue, home.ToServer(queue)).Text(Wire.Grant.To, user)
             .Number(Wire.Grant.Give, (int)give).Number(Wire.Grant.Take, (int)take);
         try
         {
-            var server = HandfastSettings.Client.Server;
+            var server = home.Client.Server;
             Errors.Run(
                 () => server.AskAsync(Ask.ChangeAccess, new Proto().Message(Wire.ChangeAccess.Grant, grant), default));
             return true;

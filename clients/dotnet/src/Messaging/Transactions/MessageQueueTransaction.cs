@@ -23,7 +23,7 @@ public class MessageQueueTransaction : IDisposable
             {
                 throw new InvalidOperationException("the transaction has begun already");
             }
-            (Work, Status) = (new(HandfastSettings.Client), MessageQueueTransactionStatus.Pending);
+            (Work, Status) = (new(HandfastSettings.Own), MessageQueueTransactionStatus.Pending);
         }
     }
 

@@ -61,7 +61,7 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
     private Action? deferred;
 
     private ScopeEnlistment(Transaction transaction, string id) =>
-        (this.transaction, this.id, Work) = (transaction, id, new(HandfastSettings.Client, Settle));
+        (this.transaction, this.id, Work) = (transaction, id, new(HandfastSettings.Own, Settle));
 
     public SharedTransaction Work { get; }
 
@@ -147,6 +147,22 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
         }
     }
 
+    public void JoinTransaction(string token, string machineName)
+    {
+        try
+        {
+            var machine = Machines.Named(machineName) ?? throw new MessageQueueException(
+                MessageQueueErrorCode.MachineNotFound, $"add {machineName} to HandfastSettings.Machines");
+            Work.Join(Check.NotNull(token, nameof(token)), machine);
+        }
+        catch (Exception error)
+        {
+            // A program that catches the error would otherwise commit its part by itself.
+            transaction.Rollback(error);
+            throw;
+        }
+    }
+
     public void SinglePhaseCommit(SinglePhaseEnlistment singlePhaseEnlistment)
     {
         Forget();
@@ -156,7 +172,8 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
         }
         catch (Exception error)
         {
-            if (error.InnerException is OutcomeUnknownException or HeuristicException)
+            if (error.InnerException is OutcomeUnknownException or HeuristicException
+                or RequestException { MayHaveHappened: true })
             {
                 singlePhaseEnlistment.InDoubt(error);
             }
@@ -174,6 +191,13 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
         try
         {
             var wavesLeft = --earlyWaves;
+            if (transaction.TransactionInformation.DistributedIdentifier != Guid.Empty)
+            {
+                throw new MessageQueueException(
+                    MessageQueueErrorCode.TransactionEnlist,
+                    "the scope has been escalated to MSDTC, with which Handfast does not commit; have one connection "
+                    + "open at a time, and give all the same connection string");
+            }
             if (wavesLeft > 0)
             {
                 transaction.EnlistVolatile(this, EnlistmentOptions.EnlistDuringPrepareRequired);

@@ -4,10 +4,13 @@ using System.Diagnostics;
 namespace Handfast.Messaging;
 
 /// <summary>The client's transaction behind a <see cref="MessageQueueTransaction"/>, a scope or one receive.</summary>
-/// <remarks>Its first call chooses its session, because an exclusive reader receives only over its own.</remarks>
-/// <param name="client">The client.</param>
+/// <remarks>
+/// Its first call chooses its server. It also chooses its session, because an exclusive reader receives only over its
+/// own.
+/// </remarks>
+/// <param name="usual">The server, unless the first call needs another.</param>
 /// <param name="settle">Finishes the transaction if its scope has ended. It is null without a scope.</param>
-internal sealed class SharedTransaction(HandfastClient client, Action? settle = null)
+internal sealed class SharedTransaction(Machine usual, Action? settle = null)
 {
     private static readonly TimeSpan Timeout = TimeSpan.FromHours(24);
 
@@ -17,6 +20,7 @@ internal sealed class SharedTransaction(HandfastClient client, Action? settle = 
     private readonly object gate = new();
     private readonly ConcurrentDictionary<string, Action> receivedFrom = new();
     private HandfastTransaction? transaction;
+    private Machine? coordinator;
     private Exclusivity? session;
     private volatile bool hasEnded;
 
@@ -51,12 +55,37 @@ internal sealed class SharedTransaction(HandfastClient client, Action? settle = 
         }
     }
 
+    /// <summary>Returns the server that coordinates, and from which the sends leave. The first call fixes it.</summary>
+    public Machine Coordinator(Machine? wanted = null)
+    {
+        lock (gate)
+        {
+            return coordinator ??= wanted is { Remote: not null } ? wanted : usual;
+        }
+    }
+
+    /// <summary>Makes this a dependent of another process's transaction. Its commit then only finishes.</summary>
+    public void Join(string token, Machine machine)
+    {
+        lock (gate)
+        {
+            if (hasEnded)
+            {
+                throw Ended();
+            }
+            transaction = coordinator is null
+                ? Errors.Run(() => Coordinator(machine).Client.JoinTransactionAsync(token))
+                : throw new InvalidOperationException(
+                    "the scope has a transaction at Handfast already; call Ambient.JoinTransaction first, and once");
+        }
+    }
+
     public T Run<T>(Func<HandfastTransaction, Task<T>> call)
     {
         HandfastTransaction own;
         lock (gate)
         {
-            own = hasEnded ? throw Ended() : transaction ??= client.Begin(Timeout);
+            own = hasEnded ? throw Ended() : transaction ??= Coordinator().Client.Begin(Timeout);
         }
         try
         {
@@ -71,11 +100,18 @@ internal sealed class SharedTransaction(HandfastClient client, Action? settle = 
     public void Run(Func<HandfastTransaction, Task> call) => Run(own => HandfastClient.WithResultAsync(call(own)));
 
     public ReceivedMessage? Receive(
+        Machine machine,
         Func<HandfastTransaction, Task<ReceivedMessage?>> receive,
         Exclusivity? exclusivity,
         Deadline deadline,
         CancellationToken token)
     {
+        if (!hasEnded && !Coordinator(machine).IsSameServer(machine))
+        {
+            throw Errors.Unsupported($"cannot receive at {machine}: the transaction's first call has begun it at "
+                + $"{Coordinator()}; receive before all other calls, and to receive at two servers, use "
+                + "HandfastClient with a standalone coordinator (handfast-coordinator)");
+        }
         if (exclusivity is not null && session != exclusivity)
         {
             if (transaction is not null && !hasEnded)
@@ -91,7 +127,8 @@ internal sealed class SharedTransaction(HandfastClient client, Action? settle = 
         return Run(receive);
     }
 
-    public void Commit() => End(isCommit: true, own => Errors.Run(() => own.CommitAsync()));
+    public void Commit() =>
+        End(isCommit: true, own => Errors.Run(() => own.Work.IsDependent ? own.FinishAsync() : own.CommitAsync()));
 
     /// <summary>Does nothing after the end, and never fails: the server also rolls back if it is not told.</summary>
     public void Rollback(Blame blame = Blame.None, string reason = "") =>
