@@ -5,7 +5,8 @@
 # With HANDFAST_NIGHTLY, it also runs all conformance cases, `dotnet format`, the guides' examples with the packed
 # package in new projects, the netstandard2.0 build on .NET and under Mono, and a long crash test for each API,
 # for the guide's workers and for an ODBC resource.
-# The bridge is also built for .NET Framework if Mono's reference assemblies are installed, as they are at night.
+# The bridge and the self-test are also built for .NET Framework if Mono's reference assemblies are installed, as they
+# are at night.
 set -eu
 . "$(dirname -- "$0")/clients.sh"
 
@@ -120,6 +121,8 @@ if [ -n "${HANDFAST_NIGHTLY:-}" ]; then
         (cd "$scratch/$sample" &&
             with_sqlite "mcs $sample.cs -r:$references; mono $sample.exe; handfast receive shipments")
     done
+    cp -r artifacts/bin/Handfast.SelfTest/release_net48 "$scratch/selftest"
+    (cd "$scratch/selftest" && beside_server 'mono handfast-selftest.exe')
     # The arguments are the words of the command.
     # shellcheck disable=SC2086
     PYTHONPATH=../conformance python3 -c 'import os, subprocess, sys, private_servers
