@@ -341,42 +341,47 @@ class JmsConnection implements QueueConnection, TopicConnection {
     @Override
     public ConnectionConsumer createConnectionConsumer(
             Destination destination, String selector, ServerSessionPool pool, int max) throws JMSException {
-        throw noConnectionConsumer(domain);
+        return consume(domain, pool, session -> session.createConsumer(destination, selector));
     }
 
     @Override
     public ConnectionConsumer createConnectionConsumer(Queue queue, String selector, ServerSessionPool pool, int max)
             throws JMSException {
-        throw noConnectionConsumer(Domain.QUEUES);
+        return consume(Domain.QUEUES, pool, session -> session.createConsumer(queue, selector));
     }
 
     @Override
     public ConnectionConsumer createConnectionConsumer(Topic topic, String selector, ServerSessionPool pool, int max)
             throws JMSException {
-        throw noConnectionConsumer(Domain.TOPICS);
+        return consume(Domain.TOPICS, pool, session -> session.createConsumer(topic, selector));
     }
 
     @Override
     public ConnectionConsumer createDurableConnectionConsumer(
             Topic topic, String name, String selector, ServerSessionPool pool, int max) throws JMSException {
-        throw noConnectionConsumer(Domain.TOPICS);
+        return consume(Domain.TOPICS, pool, session -> session.createDurableConsumer(topic, name, selector, false));
     }
 
     @Override
     public ConnectionConsumer createSharedConnectionConsumer(
             Topic topic, String name, String selector, ServerSessionPool pool, int max) throws JMSException {
-        throw noConnectionConsumer(Domain.TOPICS);
+        return consume(Domain.TOPICS, pool, session -> session.createSharedConsumer(topic, name, selector));
     }
 
     @Override
     public ConnectionConsumer createSharedDurableConnectionConsumer(
             Topic topic, String name, String selector, ServerSessionPool pool, int max) throws JMSException {
-        throw noConnectionConsumer(Domain.TOPICS);
+        return consume(Domain.TOPICS, pool, session -> session.createSharedDurableConsumer(topic, name, selector));
     }
 
-    private JMSException noConnectionConsumer(Domain needed) throws IllegalStateException {
-        checkOpen();
+    private ConnectionConsumer consume(Domain needed, ServerSessionPool pool, JmsConnectionConsumer.Opener opener)
+            throws JMSException {
+        markUsed();
         domain.check(needed);
-        return Errors.unsupported("ConnectionConsumer", "use several sessions, each with a message listener");
+        if (pool == null) {
+            throw new JMSException("a connection consumer needs a server session pool");
+        }
+        JmsSession own = new JmsSession(this, Domain.BOTH, Session.AUTO_ACKNOWLEDGE, new PoolWork(client, pool));
+        return new JmsConnectionConsumer(register(own), pool, opener);
     }
 }

@@ -30,7 +30,10 @@ record Source(String queue, byte[] key, String selector, Runnable release, Subsc
     }
 
     ReceiveOptions options(Duration wait, Stop stop) {
-        ReceiveOptions options = ReceiveOptions.waiting(wait).withStop(stop).inOrder();
+        return selecting(ReceiveOptions.waiting(wait).withStop(stop).inOrder());
+    }
+
+    ReceiveOptions selecting(ReceiveOptions options) {
         return key != null ? options.withKey(key) : selector != null ? options.withSelector(selector) : options;
     }
 }
