@@ -51,6 +51,11 @@ quotes java java 2 boot-starter/src/test/java/shop/SnippetsTest.java
 quotes java java 3 boot-starter/src/test/java/shop/SnippetsTest.java
 quotes java java 4 client/src/test/java/handfast/WithinTest.java
 quotes java java 5 boot-starter/src/test/java/shop/SnippetsTest.java
+quotes wildfly java 1 app-servers/wildfly/Orders.java
+quotes wildfly text 1 app-servers/wildfly/handfast.cli
+quotes quarkus java 1 app-servers/quarkus/src/main/java/shop/Orders.java
+quotes quarkus xml 1 app-servers/quarkus/pom.xml
+quotes quarkus properties 1 app-servers/quarkus/src/main/resources/application.properties
 start_conformance --driver "$java handfast.conformance.Driver"
 mvn --batch-mode --quiet --projects '!boot3-starter' surefire:test
 guide

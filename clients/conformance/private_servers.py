@@ -255,6 +255,11 @@ class Handfast:
         line = self._process.stdout.readline()
         assert line.startswith("listening on "), (self.path / "serve.log").read_text()
 
+    @property
+    def pid(self) -> int:
+        assert self._process
+        return self._process.pid
+
     def kill(self) -> None:
         if self._process:
             self._process.kill()

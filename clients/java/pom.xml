@@ -167,12 +167,12 @@
       </plugins>
     </pluginManagement>
     <plugins>
-      <!-- This module has no sources of its own, and checks those of the example and of the compatibility tests. -->
+      <!-- This module has no sources of its own, and checks those of the examples and of the compatibility tests. -->
       <plugin>
         <artifactId>maven-checkstyle-plugin</artifactId>
         <inherited>false</inherited>
         <configuration>
-          <sourceDirectories>../../examples/bank,../../tests/compatibility</sourceDirectories>
+          <sourceDirectories>app-servers,../../examples/bank,../../tests/compatibility</sourceDirectories>
         </configuration>
       </plugin>
     </plugins>

@@ -3,10 +3,11 @@
 use crate::Repository;
 
 /// The start of a path, and the text that precedes the version in such files, without its white space.
-const PLACES: [(&str, &str); 18] = [
+const PLACES: [(&str, &str); 19] = [
     ("clients/dotnet/src/Handfast.csproj", "<Version>"),
     ("clients/java/", "handfast-parent</artifactId><version>"),
     ("clients/java/", "\"handfast-java"),
+    ("clients/java/app-servers/", "handfast-jms</artifactId><version>"),
     ("clients/node/package", "\"name\":\"handfast\",\"version\":\""),
     ("clients/python/pyproject.toml", "name=\"handfast\"version=\""),
     ("clients/python/src/", "\"handfast-python"),

@@ -1,0 +1,38 @@
+package shop;
+
+import jakarta.annotation.Resource;
+import jakarta.ejb.ActivationConfigProperty;
+import jakarta.ejb.EJBException;
+import jakarta.ejb.MessageDriven;
+import jakarta.jms.ConnectionFactory;
+import jakarta.jms.JMSException;
+import jakarta.jms.Message;
+import jakarta.jms.MessageListener;
+import java.sql.SQLException;
+import javax.sql.DataSource;
+
+@MessageDriven(activationConfig = {
+    @ActivationConfigProperty(propertyName = "connectionFactory",
+            propertyValue = "java:global/handfast/XAConnectionFactory"),
+    @ActivationConfigProperty(propertyName = "destination",
+            propertyValue = "java:global/handfast/dynamicQueues/orders")})
+public class Orders implements MessageListener {
+    @Resource(lookup = "java:/jms/handfast")
+    ConnectionFactory jms;
+    @Resource(lookup = "java:/jdbc/shop")
+    DataSource shop;
+
+    @Override
+    public void onMessage(Message message) {
+        try (var context = jms.createContext();
+                var database = shop.getConnection();
+                var insert = database.prepareStatement("insert into booking (body) values (?)")) {
+            String order = message.getBody(String.class);
+            context.createProducer().send(context.createQueue("shipments"), order);
+            insert.setString(1, order);
+            insert.executeUpdate();
+        } catch (JMSException | SQLException error) {
+            throw new EJBException(error);
+        }
+    }
+}
