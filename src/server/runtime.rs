@@ -142,11 +142,13 @@ impl Runtime {
         let listening = Box::pin(listen(listeners, pages, tls.map(|tls| tls.handshakes), members, machines, stop));
         let mut runtime =
             Runtime { sessions: Arc::new(sessions), core, thread, core_ended, tasks, stopping, raft_thread };
-        let collecting = reports::collect(Arc::clone(&runtime.sessions));
-        runtime.tasks.spawn(async move {
-            collecting.await;
-            std::future::pending().await
-        });
+        if settings.reporting.is_some() {
+            let collecting = reports::collect(Arc::clone(&runtime.sessions));
+            runtime.tasks.spawn(async move {
+                collecting.await;
+                std::future::pending().await
+            });
+        }
         if runtime.raft_thread.is_none() {
             runtime.await_epoch().await?;
             runtime.await_resources().await;

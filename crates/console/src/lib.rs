@@ -140,12 +140,14 @@ pub struct Console {
     sessions: Sessions,
     role: Role,
     history: Arc<History>,
+    /// Only a server with `--report-to` collects summaries.
+    is_collecting: bool,
 }
 
 pub fn routes(sessions: Sessions, role: Role, report_to: Option<Reporting>) -> Router {
     let history = Arc::new(History::default());
     tokio::spawn(history::keep(Arc::clone(&history), sessions.clone(), role));
-    let console = Console { sessions, role, history };
+    let console = Console { sessions, role, history, is_collecting: report_to.is_some() };
     if let Some(report_to) = report_to {
         tokio::spawn(reporting::run(console.clone(), report_to));
     }

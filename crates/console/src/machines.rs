@@ -22,6 +22,7 @@ use super::{Console, page};
 #[template(path = "machines.html")]
 struct MachinesPage {
     frame: Layout,
+    is_collecting: bool,
     is_unused: bool,
     totals: [(&'static str, String); 5],
     wanted: String,
@@ -57,7 +58,8 @@ pub async fn list(State(console): State<Console>, user: ConsoleUser, fields: Fie
         Reverse((report.silent, alerts.iter().any(|alert| alert.urgent), !alerts.is_empty()))
     });
     let (reports, pager) = Pager::cut(reports, &fields, "machines", &[("find", wanted.as_str())]);
-    Ok(page(&MachinesPage { frame, is_unused, totals, wanted, rows: reports.into_iter().map(row).collect(), pager }))
+    let rows = reports.into_iter().map(row).collect();
+    Ok(page(&MachinesPage { frame, is_collecting: console.is_collecting, is_unused, totals, wanted, rows, pager }))
 }
 
 pub async fn act(State(console): State<Console>, user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {

@@ -12,6 +12,9 @@ use crate::harness::{Run, Server, each, handfast, http_get, until};
 use crate::http::request_with;
 use crate::http::visitor::Visitor;
 
+/// Makes a server collect without listing itself, because its own summaries are refused.
+const ONLY_COLLECT: [&str; 4] = ["--report-to", "handfast-reports@nowhere", "--report-every", "1h"];
+
 fn reports(server: &Server) -> Value {
     let listed = server.run_line("machine reports --output json");
     if listed.code == Some(0) { listed.json() } else { json!([]) }
@@ -38,7 +41,7 @@ pub fn send_as(server: &Server, user: &Visitor<'_>, body: &str) {
 
 /// Starts a server to which each of `count` users has sent a long summary. Also returns an administrator's key.
 pub fn central_with_shops(count: usize) -> (Server, String) {
-    let server = Server::start().with_queues(&["handfast-reports"]);
+    let server = Server::start_with(&ONLY_COLLECT).with_queues(&["handfast-reports"]);
     let key = server.add_user(&["ann", "--administrator"]);
     server.run_all(&["queue grant handfast-reports everyone WriteMessage"]);
     let alerts = vec![json!({"urgent": false, "title": "orders is paused", "text": "It waits. ".repeat(45)}); 8];
@@ -70,6 +73,11 @@ fn a_machine_reports_over_a_router_and_stays_listed_until_it_is_forgotten() {
 
     machines["a"].run_all(&["queue create sales", "send sales one", "queue pause sales"]);
     machines.run("c", "queue create handfast-reports");
+    until("summaries wait at c", || machines.count("c", "handfast-reports", "messages") >= 3);
+    Visitor::new(&machines["c"]).sees("machines", &["collects no summaries", "No machine reports"]);
+    machines.server("c").kill();
+    machines.server("c").program.flags.extend(ONLY_COLLECT.map(String::from));
+    machines.server("c").start_again();
     until("only the paused queue is reported", || {
         let alerts = &reports(&machines["c"])[0]["summary"]["alerts"];
         alerts[0]["title"] == "sales is paused" && alerts[1].is_null()
@@ -101,6 +109,11 @@ fn a_user_reports_only_for_itself_and_only_administrators_see_it() {
     let as_clerk = |args: &[&str]| Run::of(server.command(args).env("HANDFAST_KEY", &clerk_key));
     let mut summary = summary_with_markup();
     as_clerk(&["send", "handfast-reports", &summary.to_string(), "--header", "handfast-sender=shop-0"]).done();
+    send_as(&server, &Visitor::added(&server, &["@till"]), &summary.to_string());
+    as_clerk(&["queue", "create", "own"]).done();
+    let returned = ["--acknowledge", "all", "--acknowledge-to", "handfast-reports", "--acknowledge-body"];
+    as_clerk(&[&["send", "own", summary.to_string().as_str()][..], &returned[..]].concat()).done();
+    as_clerk(&["queue", "purge", "own"]).done();
     summary["version"] = json!("1".repeat(1 << 20));
     for body in [summary.to_string(), "{}".to_owned(), "[".repeat(10_000)] {
         send_as(&server, &clerk, &body);
@@ -123,6 +136,25 @@ fn a_user_reports_only_for_itself_and_only_administrators_see_it() {
     server.run_line("machine forget clerk").done();
     assert!(server.run_line("machine forget clerk").refused(1).contains("no summary of clerk"));
     assert!(Run::of(&mut handfast(&["serve", "--report-to", "orders@hq"])).stderr.contains("handfast-reports@NAME"));
+}
+
+#[test]
+fn a_queue_that_an_ordinary_user_owns_is_not_used() {
+    let (server, key) = central_with_shops(0);
+    let (ann, clerk) = (Visitor::with_key(&server, &key), Visitor::added(&server, &["clerk"]));
+    until("both queues exist", || server.run_line("machine reports").code == Some(0));
+    for queue in ["handfast-reports", "handfast-reports-latest"] {
+        server.run(&["queue", "owner", queue, "clerk"]).done();
+        let cause = format!("{queue} is not used for summaries, because its owner clerk");
+        assert!(server.run_line("machine reports").refused(1).contains(&cause));
+        assert!(ann.open("machines").body.contains(&cause));
+        until("the log says so", || server.log().contains("its owner clerk"));
+        send_as(&server, &clerk, &summary_with_markup().to_string());
+        std::thread::sleep(Duration::from_secs(2));
+        assert_eq!(server.queue("handfast-reports")["messages"], 1);
+        server.run(&["queue", "owner", queue, "ann"]).done();
+        until("the summary is collected", || server.queue("handfast-reports")["messages"] == 0);
+    }
 }
 
 #[test]

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use handfast_client::{Handfast, QueueSettings, ReceiveOptions, Received, RefusalCode};
 use handfast_json::MachineSummary;
-use handfast_protocol::QueueName;
+use handfast_protocol::{QueueName, UserName};
 use handfast_state_machine::State;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::latest::{self, ByMachine};
-use super::{INCOMING_QUEUE, LATEST_QUEUE, MachineCounts, ReportError, summary};
+use super::{INCOMING_QUEUE, LATEST_QUEUE, MachineCounts, ReportError, ownership, summary};
 use crate::limits::{COLLECT_EVERY, OUTAGE_LOGGED_EVERY, REPORTING_MACHINES_MAX, SUMMARIES_AT_ONCE};
 use crate::mutex::lock;
 use crate::rpc::session::{OwnProcess, Sessions};
@@ -53,9 +53,11 @@ impl Collector {
             }
             stored => stored?,
         };
+        ownership::check(&client, LATEST_QUEUE).await?;
         let now = client.time().await?.unwrap_or_else(wall_clock);
         *lock(&self.sessions.resources.stats.reports.counts) = latest::count(&stored, now);
 
+        ownership::check(&client, INCOMING_QUEUE).await?;
         let options = ReceiveOptions::new().max(SUMMARIES_AT_ONCE).wait(Duration::ZERO);
         let Some((receipt, messages)) = client.begin_receive_with(INCOMING_QUEUE, options).await? else {
             return Ok(());
@@ -69,11 +71,15 @@ impl Collector {
     /// Returns the last valid summary of each sender.
     fn accept(&mut self, messages: &[Received], stored: &ByMachine) -> Summaries {
         let (mut summaries, mut listed) = (Summaries::new(), stored.len());
-        for message in messages {
+        // An acknowledgment can return a user's body, but its sender is the server.
+        for message in messages.iter().filter(|message| message.acknowledgment_class.is_none()) {
             let machine = self.sender(message);
             let is_new = !stored.contains_key(&machine) && !summaries.contains_key(&machine);
             match summary::parse(&message.body) {
                 None => self.warn(&format!("dropped a summary of {machine:?}: it is malformed or too large")),
+                Some(_) if self.is_ambiguous(&machine) => {
+                    self.warn(&format!("dropped a summary of {machine:?}: a local user has this machine's name"));
+                }
                 Some(_) if is_new && listed >= REPORTING_MACHINES_MAX => {
                     self.warn(&format!("dropped a summary of {machine:?}: {listed} machines are listed already"));
                 }
@@ -97,6 +103,12 @@ impl Collector {
             }
             None => message.id.manager.simple().to_string(),
         }
+    }
+
+    /// The sender header does not distinguish the machine `till` from a local user named `@till`.
+    fn is_ambiguous(&self, sender: &str) -> bool {
+        let users = self.sessions.core.users();
+        sender.starts_with('@') && UserName::new(sender).is_ok_and(|name| users.borrow().id_of(&name).is_some())
     }
 
     fn warn(&mut self, text: &str) {

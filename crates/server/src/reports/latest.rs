@@ -9,7 +9,7 @@ use handfast_client::{Handfast, Message, PeekOptions, PeekedMessage, RefusalCode
 use handfast_json::{MachineReport, MachineSummary};
 use handfast_protocol::Timestamp;
 
-use super::{LATEST_QUEUE, MachineCounts, summary};
+use super::{INCOMING_QUEUE, LATEST_QUEUE, MachineCounts, ownership, summary};
 use crate::limits::{SILENT_AFTER_INTERVALS, SUMMARIES_AT_ONCE, SUMMARY_BYTES_MAX, SUMMARY_READS_MAX};
 use crate::wall_clock;
 
@@ -48,6 +48,8 @@ pub(super) async fn peek_all(client: &Handfast, body_bytes: u32) -> Result<ByMac
 /// Lists the machines by name. The queue is not found if the server has never collected summaries, or if the client's
 /// user may not see it.
 pub async fn list(client: &Handfast) -> Result<Vec<MachineReport>, RequestError> {
+    ownership::check(client, INCOMING_QUEUE).await?;
+    ownership::check(client, LATEST_QUEUE).await?;
     let mut attempts = 1;
     loop {
         let all = peek_all(client, SUMMARY_BYTES_MAX as u32).await?;

@@ -8,6 +8,7 @@
 
 mod collecting;
 pub mod latest;
+mod ownership;
 mod sending;
 pub mod summary;
 
@@ -20,8 +21,8 @@ pub use self::collecting::collect;
 pub use self::sending::{ReportQueue, Reporting};
 use crate::mutex::lock;
 
-/// A server that has this queue consumes all its messages. The name is fixed, so that a mistyped flag cannot mix
-/// summaries with an application's messages.
+/// A server with `--report-to` consumes all messages of this queue. The name is fixed, so that a mistyped flag cannot
+/// mix summaries with an application's messages.
 pub const INCOMING_QUEUE: &str = "handfast-reports";
 
 /// Holds one message for each machine, which never expires.
