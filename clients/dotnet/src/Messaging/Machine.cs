@@ -51,6 +51,7 @@ internal sealed class Machine(string? remote, string? url, string? key)
         {
             (_, null) => OfOwnServer(name),
             var (queue, at) when at == remote || HandfastSettings.Machines.Find(at)?.Url == Url => queue,
+            var (queue, at) when at == ReportedName && at == Machines.OwnName => OfOwnServer(queue),
             _ => name,
         }));
 

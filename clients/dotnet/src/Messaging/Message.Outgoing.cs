@@ -48,7 +48,7 @@ public partial class Message
             AcknowledgeBody = acknowledge.HasFlag(Acknowledge.Failures),
             TraceTo = UseTracing && leaves ? ReportQueueName(from) : null,
             SignWith = UseAuthentication ? SigningKey() : null,
-            EncryptTo = UseEncryption ? RecipientOf(from, destination.Name) : null,
+            EncryptTo = UseEncryption ? RecipientOf(destination.Name) : null,
         };
         AddHeaders(message.Headers, types == TypesOf(acknowledge) ? 0 : types);
         // At another server, the name would stand for another queue.
@@ -99,11 +99,12 @@ public partial class Message
         return null;
     }
 
-    private static PublicKey RecipientOf(Machine from, string name)
+    /// <summary>Always asks the own server, because whoever chooses the key can read the body.</summary>
+    private static PublicKey RecipientOf(string queue)
     {
         try
         {
-            return from.Ask(name, (client, queue) => client.GetRecipientAsync(queue));
+            return Errors.Run(() => HandfastSettings.Client.GetRecipientAsync(queue));
         }
         catch (MessageQueueException error) when (error.InnerException is BadEncryptionException cause)
         {

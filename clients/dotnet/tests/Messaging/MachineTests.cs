@@ -37,6 +37,7 @@ internal static class MachineTests
             ReadAndAdminister(plant, berlin);
             CommitWithADatabase(TestDatabase.Sqlite(berlin));
             Reply();
+            Encrypt(plant, berlin);
             UseOneServerForATransaction(plant, berlin);
         }
         finally
@@ -152,6 +153,31 @@ internal static class MachineTests
         }
     }
 
+    /// <summary>Berlin's administrator must not choose the key of a message that only passes through berlin.</summary>
+    private static void Encrypt(TestServer plant, TestServer berlin)
+    {
+        var (hours, payroll) = (Arrived(@"berlin\private$\hours", "a"), Create(@".\private$\payroll"));
+        Wait(berlin.Client.SendAsync("payroll@plant", "creates the outgoing queue"));
+        payroll.Receive(Long);
+        HandfastSettings.DecryptionKeys = [NewRecipient(plant, "payroll")];
+        NewRecipient(berlin, "payroll@plant");
+        using (var scope = new TransactionScope())
+        {
+            payroll.Send(new Message(hours.Receive(Long, Automatic).Body!) { UseEncryption = true }, Automatic);
+            scope.Complete();
+        }
+        Assert.Equal(HandfastSettings.DecryptionKeys[0].PublicKey.Id, payroll.Stored().EncryptedFor);
+        Assert.Equal("a", payroll.Receive(Long).Body);
+
+        static PrivateKey NewRecipient(TestServer server, string queue)
+        {
+            var key = PrivateKey.Generate();
+            var settings = new Dictionary<string, string> { ["recipient"] = key.PublicKey.ToBase64() };
+            Blocking.Run(() => server.Client.SetQueueAsync(queue, settings));
+            return key;
+        }
+    }
+
     private static void UseOneServerForATransaction(TestServer plant, TestServer berlin)
     {
         var (here, there) = (Create(@".\private$\jobs", "a", "b"), Arrived(@"berlin\private$\jobs", "c", "d"));
@@ -175,8 +201,13 @@ internal static class MachineTests
         }
         Assert.Equal(("plant", "alias"), (here.Texts(), there.Texts()));
 
-        HandfastSettings.Client.Server.Name = "berlin";
-        Assert.Contains("--name", Fails(UnsupportedOperation, () => there.Move(there.Peek().LookupId, here)).Message);
+        // Both servers have the same --name, and the program calls the other one alias.
+        (HandfastSettings.Client.Server.Name, HandfastSettings.Machines["berlin"]) = ("berlin", null);
+        var jobs = Open(@"alias\private$\jobs");
+        foreach (var own in new[] { here, Open(@"berlin\private$\jobs") })
+        {
+            Assert.Contains("--name", Fails(UnsupportedOperation, () => jobs.Move(jobs.Peek().LookupId, own)).Message);
+        }
     }
 
     private static MessageQueue Open(string path) => new(path) { Formatter = Strings() };
