@@ -2,6 +2,7 @@ package handfast.jms;
 
 import handfast.Handfast;
 import handfast.ReceiveOptions;
+import handfast.Received;
 import handfast.Stop;
 import handfast.XaSession;
 import jakarta.jms.IllegalStateException;
@@ -9,6 +10,7 @@ import jakarta.jms.JMSException;
 import jakarta.jms.ServerSession;
 import jakarta.jms.ServerSessionPool;
 import java.time.Duration;
+import java.time.Instant;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
 
@@ -34,6 +36,7 @@ final class PoolWork extends Work {
 
     private final ServerSessionPool pool;
     private final Object polling = new Object();
+    private String lastExpiredId;
 
     PoolWork(Handfast client, ServerSessionPool pool) {
         super(client);
@@ -66,7 +69,12 @@ final class PoolWork extends Work {
                 throw new IllegalStateException("a server session needs a session of Handfast with a message listener");
             }
             target = session.sessionListener();
-            target.load(loaded);
+            if (session.turns().isStarted() && !noteExpiry(delivery.received())) {
+                target.load(loaded);
+            } else {
+                delivery.release();
+            }
+            // Only a start returns the session to its pool, also if it has no message.
             pooled.start();
             return true;
         } catch (JMSException | RuntimeException | Error error) {
@@ -75,5 +83,20 @@ final class PoolWork extends Work {
             }
             throw error;
         }
+    }
+
+    /**
+     * Returns whether a message has expired, so that no branch could receive it. In a backlog, each one may do so while
+     * it waits for the pool. The server's clock decides: a message that it delivers again has not expired.
+     */
+    private boolean noteExpiry(Received message) {
+        Duration life = message.timeToBeReceived();
+        Instant due = message.deliverAt() == null ? message.sentAt() : message.deliverAt();
+        if (life == null || message.deadLetter() != null || due.plus(life).isAfter(Instant.now())
+                || message.id().equals(lastExpiredId)) {
+            return false;
+        }
+        lastExpiredId = message.id();
+        return true;
     }
 }

@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import handfast.ReceiveOptions;
 import handfast.TestXid;
 import jakarta.jms.Connection;
+import jakarta.jms.DeliveryMode;
 import jakarta.jms.JMSException;
 import jakarta.jms.Message;
 import jakarta.jms.ServerSession;
@@ -147,6 +148,39 @@ class ConnectionConsumerTest extends ServerFixture {
             assertEquals(false, committed.get());
             assertEquals("a", other.get().getBody(String.class));
         }
+    }
+
+    @Test
+    void aMessageThatExpiresWhileThePoolIsBusyReachesNoBean() throws Exception {
+        try (XAConnection xa = factory.createXAConnection()) {
+            XASession pooled = xa.createXASession();
+            pooled.setMessageListener(message -> inBranch(pooled, () -> seen.add(message)));
+            Pool busy = new Pool(pooled, pooled, new Semaphore(0));
+            xa.createConnectionConsumer(queue, null, busy, 1);
+            xa.start();
+            session.createProducer(queue).send(session.createTextMessage("stale"), DeliveryMode.PERSISTENT, 4, 500);
+            send(queue, "fresh");
+            Thread.sleep(600);
+            busy.free().release();
+            assertDelivery("fresh", 1, seen.take());
+        }
+    }
+
+    @Test
+    void aStopReturnsTheMessageThatWaitsForThePool() throws Exception {
+        Session pooled = connection.createSession();
+        pooled.setMessageListener(seen::add);
+        Pool busy = new Pool(pooled, () -> { }, new Semaphore(0));
+        send(queue, "a", "b");
+        connection.createConnectionConsumer(queue, null, busy, 1);
+        await(busy.free()::hasQueuedThreads);
+        Thread stopping = new Thread(() -> Errors.runUnchecked(connection::stop));
+        stopping.start();
+        await(() -> stopping.getState() == Thread.State.WAITING);
+        busy.free().release();
+        stopping.join();
+        assertEquals("a", client.receive(queue.getQueueName(), ReceiveOptions.waiting(PATIENCE)).text());
+        await(busy.free()::tryAcquire);
     }
 
     @Test
