@@ -58,8 +58,7 @@ fn command_line_http_and_log_have_the_same_records() {
     assert!(server.run(&["audit", "--action", "queue.fly"]).refused(1).contains("these are: access.refused, backup"));
     assert!(server.run(&["audit", "--since", "yesterday"]).refused(2).contains("neither an age"));
     assert!(server.run(&["queue", "set", "payroll", "--audit", "all"]).refused(2).contains("refused or none"));
-    for line in ["GET /v1/audit?since=x", "GET /v1/audit?after=-1", "GET /v1/audit?queue=a;b", "GET /v1/audit?action="]
-    {
+    for line in ["GET /v1/audit?since=x", "GET /v1/audit?after=-1", "GET /v1/audit?queue=a;", "GET /v1/audit?action="] {
         http(line).refused(400);
     }
     assert_eq!(http("DELETE /v1/audit").status, 405);

@@ -111,7 +111,7 @@ fn errors_name_their_line() {
         ("queue = 'a'\ntimeout = '24h'", "a.toml:2: \"24h\" is not between 1ms and 23h"),
         ("queue = 'a'\ntimeout = '0s'", "a.toml:2: \"0s\" is not between 1ms and 23h"),
         ("queue = 7", "a.toml:1: invalid type: integer `7`, expected a string"),
-        ("queue = 'a;b'", "a.toml:1: "),
+        ("queue = 'a;'", "a.toml:1: "),
         ("queue = 'a'\n[send]\nqueue = ''", "a.toml:3: "),
         ("queue = 'a'\n[database]\nstatements = ['select 1']\nresource = ' '", "a.toml:4: "),
         (
