@@ -38,10 +38,21 @@ pub(super) async fn peek_all(client: &Handfast, body_bytes: u32) -> Result<ByMac
     let mut options = PeekOptions::new().held(true).limit(SUMMARIES_AT_ONCE as u32).body_bytes(body_bytes);
     let mut all = ByMachine::new();
     loop {
-        let page = client.peek_with(LATEST_QUEUE, options.clone()).await?;
+        let page = client.peek_with(LATEST_QUEUE, options.clone()).await.map_err(without_queue)?;
         let Some(last) = page.last() else { return Ok(all) };
         options = options.after(last.place);
         all.extend(page.into_iter().map(|stored| (stored.message.properties.label.clone(), stored)));
+    }
+}
+
+/// The usual advice for a missing queue is to create it, which only the server should do with this one.
+fn without_queue(error: RequestError) -> RequestError {
+    match error {
+        RequestError::Refused(refused) if refused.code == RefusalCode::QueueNotFound => {
+            let text = "this server has collected no summaries, or you are no administrator; see serve --report-to";
+            RequestError::Refused(Refused { text: text.to_owned(), ..refused })
+        }
+        other => other,
     }
 }
 
