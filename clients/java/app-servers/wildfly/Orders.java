@@ -4,7 +4,8 @@ import jakarta.annotation.Resource;
 import jakarta.ejb.ActivationConfigProperty;
 import jakarta.ejb.EJBException;
 import jakarta.ejb.MessageDriven;
-import jakarta.jms.ConnectionFactory;
+import jakarta.inject.Inject;
+import jakarta.jms.JMSContext;
 import jakarta.jms.JMSException;
 import jakarta.jms.Message;
 import jakarta.jms.MessageListener;
@@ -17,15 +18,14 @@ import javax.sql.DataSource;
     @ActivationConfigProperty(propertyName = "destination",
             propertyValue = "java:global/handfast/dynamicQueues/orders")})
 public class Orders implements MessageListener {
-    @Resource(lookup = "java:/jms/handfast")
-    ConnectionFactory jms;
+    @Inject
+    JMSContext context;
     @Resource(lookup = "java:/jdbc/shop")
     DataSource shop;
 
     @Override
     public void onMessage(Message message) {
-        try (var context = jms.createContext();
-                var database = shop.getConnection();
+        try (var database = shop.getConnection();
                 var insert = database.prepareStatement("insert into booking (body) values (?)")) {
             String order = message.getBody(String.class);
             context.createProducer().send(context.createQueue("shipments"), order);
