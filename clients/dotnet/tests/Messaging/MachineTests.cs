@@ -102,6 +102,12 @@ internal static class MachineTests
     {
         var orders = Arrived(@"berlin\private$\orders", "a", "b");
         var (here, there) = (Create(@".\private$\shipments"), Create(@"berlin\private$\shipments"));
+        using (new TransactionScope())
+        {
+            using var early = new EnlistingConnection(ledger);
+            var refusal = Assert.Throws<MessageQueueException>(() => Ambient.Enlist(ledger.Name, early));
+            Assert.Contains("receive first", refusal.Message);
+        }
         using IDbConnection kept = ledger.Open();
         bool[] both = [false, true];
         foreach (var (joins, completes) in from joins in both from completes in both select (joins, completes))

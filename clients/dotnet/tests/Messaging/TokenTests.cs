@@ -21,6 +21,7 @@ internal static class TokenTests
     public static void AnUnusedTokenOrAFailedJoinRollsTheScopeBack()
     {
         var queue = NewQueue();
+        using var stock = new EnlistingConnection(Stock);
         Assert.Throws<InvalidOperationException>(() => Ambient.Export());
         Action[] works =
         [
@@ -38,6 +39,14 @@ internal static class TokenTests
             {
                 queue.Send("before the join", Automatic);
                 Assert.Throws<InvalidOperationException>(() => Ambient.JoinTransaction("too late"));
+            },
+            () =>
+            {
+                var token = Ambient.Export();
+                using var dependent = new TransactionScope(TransactionScopeOption.RequiresNew);
+                Ambient.JoinTransaction(token);
+                var refusal = Fails(MessageQueueErrorCode.InvalidParameter, () => Ambient.Enlist(Stock.Name, stock));
+                Assert.Contains("pass it to Ambient.Join,", refusal.Message);
             },
         ];
         foreach (var work in works)

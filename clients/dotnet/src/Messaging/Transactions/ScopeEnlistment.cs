@@ -143,7 +143,14 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
                 // A driver may commit or roll back after this enlistment has been notified.
                 Transaction.Current!.TransactionCompleted += (_, _) => OnCompletion();
             }
-            Work.Run(own => own.Work.OpenAsync(resource, enlisting.OpenAsync, CancellationToken.None));
+            try
+            {
+                Work.Run(own => own.Work.OpenAsync(resource, enlisting.OpenAsync, CancellationToken.None));
+            }
+            catch (MessageQueueException error) when (ExplainRefusedEnlist(resource, error) is { } text)
+            {
+                throw new MessageQueueException(error.MessageQueueErrorCode, text, error.InnerException);
+            }
         }
     }
 
@@ -250,6 +257,23 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
     public void Commit(Enlistment enlistment) => Decided(enlistment);
 
     public void InDoubt(Enlistment enlistment) => Decided(enlistment);
+
+    /// <summary>Returns null if the server's text has the right remedy.</summary>
+    private string? ExplainRefusedEnlist(string resource, MessageQueueException error)
+    {
+        if (Work.IsDependent)
+        {
+            return error.IsRefusal(RefusalCode.Invalid)
+                ? "Ambient.Enlist cannot follow Ambient.JoinTransaction; open the connection before the scope, and "
+                    + $"pass it to Ambient.Join, for which {resource} must be a two-phase resource"
+                : null;
+        }
+        var isUnknownAtOwnServer = error.IsRefusal(RefusalCode.NotFound) && Work.Coordinator().Remote is null;
+        return isUnknownAtOwnServer && HandfastSettings.Machines.All.Any()
+            ? $"{error.Message}; if it is registered at one of HandfastSettings.Machines, receive first, because a "
+                + "transaction runs at the server of its first call"
+            : null;
+    }
 
     /// <summary>Keeps the rows of a program that goes on after the rollback from repeating (P152).</summary>
     /// <remarks>.NET notifies this enlistment before the driver's, and on the same thread.</remarks>

@@ -28,6 +28,8 @@ internal sealed class SharedTransaction(Machine usual, Action? settle = null)
 
     public string? Id => transaction?.Id;
 
+    public bool IsDependent => transaction is { Work.IsDependent: true };
+
     /// <summary>Null means that the call is a transaction of its own.</summary>
     public static SharedTransaction? Of(MessageQueueTransaction transaction) =>
         Check.NotNull(transaction, nameof(transaction)).Work;
