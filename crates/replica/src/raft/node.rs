@@ -172,7 +172,12 @@ impl Node {
         tokio::spawn(async move {
             // The node's end closes the channel.
             while server.changed().await.is_ok() {
-                let now = leadership_of(&server.borrow_watched());
+                let seen = server.borrow_watched().clone();
+                // openraft reports its shutdown before the cause. As a follower, the node would hide that cause.
+                if seen.state == ServerState::Shutdown {
+                    continue;
+                }
+                let now = leadership_of(&seen);
                 // openraft reports other changes on this channel too. Filter them out, because receivers treat every
                 // notification as the end of a leadership.
                 publish.send_if_modified(|before| {
