@@ -179,6 +179,7 @@ def test(shop: Shop, kills: int) -> None:
         in_doubt = f"in doubt {at_handfast} at Handfast, {at_postgres} at PostgreSQL"
         print(f"kill {number}: {victims} at {point or 'work'}; {in_doubt}", flush=True)
         if (victims, point) == FAULTS[0]:
+            # The applications enlist PostgreSQL last, so it commits after the branches at Handfast.
             assert min(at_handfast, at_postgres) > 0, "the kill has not come between prepare and commit"
         shop.check()
     shop.send_orders()

@@ -4,6 +4,7 @@ import jakarta.annotation.Resource;
 import jakarta.ejb.ActivationConfigProperty;
 import jakarta.ejb.EJBException;
 import jakarta.ejb.MessageDriven;
+import jakarta.enterprise.context.Dependent;
 import jakarta.inject.Inject;
 import jakarta.jms.JMSContext;
 import jakarta.jms.JMSException;
@@ -12,6 +13,7 @@ import jakarta.jms.MessageListener;
 import java.sql.SQLException;
 import javax.sql.DataSource;
 
+@Dependent
 @MessageDriven(activationConfig = {
     @ActivationConfigProperty(propertyName = "connectionFactory",
             propertyValue = "java:global/handfast/XAConnectionFactory"),
@@ -25,12 +27,14 @@ public class Orders implements MessageListener {
 
     @Override
     public void onMessage(Message message) {
-        try (var database = shop.getConnection();
-                var insert = database.prepareStatement("insert into booking (body) values (?)")) {
+        try {
             String order = message.getBody(String.class);
             context.createProducer().send(context.createQueue("shipments"), order);
-            insert.setString(1, order);
-            insert.executeUpdate();
+            try (var database = shop.getConnection();
+                    var insert = database.prepareStatement("insert into booking (body) values (?)")) {
+                insert.setString(1, order);
+                insert.executeUpdate();
+            }
         } catch (JMSException | SQLException error) {
             throw new EJBException(error);
         }
