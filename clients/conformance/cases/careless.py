@@ -30,6 +30,8 @@ SQL = {
 SHORT_TIMEOUT = 0.4
 # Two failures of each of the two kinds make a dead letter, and a message lets the next pass after three outages.
 MOST_DELIVERIES = 6
+# Those outages must also have lasted this long, because the database might be restarting (Q34).
+RESTART_SECONDS = 5
 SHRINKING_SECONDS = 30
 
 
@@ -157,6 +159,8 @@ class Worker:
         self.database.run("delete from booking")
         is_postgres = self.database.kind in ("postgres", "two-phase")
         for number in range(MOST_DELIVERIES):
+            if number == MOST_DELIVERIES - 2:
+                time.sleep(RESTART_SECONDS)
             with contextlib.closing(Delivery(self, program, number)) as delivery:
                 if delivery.receive(orders) == "next":
                     return None
