@@ -29,7 +29,7 @@ internal static class MonoMsmq
         using (var scope = new TransactionScope())
         {
             var order = string.Join(" ", (string[])carts.Receive(TimeSpan.FromSeconds(60), Automatic).Body);
-            var work = (SqliteTransaction)Ambient.Join("ledger", connection);
+            var work = (SqliteTransaction)Ambient.Join("shop", connection);
             using (var insert = new SqliteCommand("insert into booking values (@body)", connection, work))
             {
                 insert.Parameters.AddWithValue("@body", order);

@@ -16,7 +16,7 @@ internal static class MonoShop
         {
             connection.Open();
             var order = await tx.ReceiveAsync(@".\private$\orders", TimeSpan.FromSeconds(5));
-            var work = (SqliteTransaction)await tx.JoinAsync("ledger", connection);
+            var work = (SqliteTransaction)await tx.JoinAsync("shop", connection);
             using (var insert = new SqliteCommand("insert into booking values (@body)", connection, work))
             {
                 insert.Parameters.AddWithValue("@body", order.Text);
