@@ -130,7 +130,8 @@ fn a_user_reports_only_for_itself_and_only_administrators_see_it() {
     assert_eq!(["machines", "v1/machine-reports"].map(|link| clerk.open(link).status), [403; 2]);
     assert_eq!(clerk.submit("machines", "do=forget&machine=shop-0").status, 403);
     assert!(!clerk.page("").contains(">Machines</a>"));
-    assert!(as_clerk(&["machine", "reports"]).refused(1).contains("you are no administrator"));
+    as_clerk(&["machine", "reports"]).refused(1);
+    assert!(as_clerk(&["machine", "forget", "shop-0"]).refused(1).contains("you are no administrator"));
     as_clerk(&["send", "handfast-reports-latest", "{}"]).refused(1);
 
     server.run_line("machine forget clerk").done();
