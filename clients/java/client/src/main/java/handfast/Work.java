@@ -164,22 +164,6 @@ final class Work {
         });
     }
 
-    /** Both requests travel in one write, which leaves other receives the least time between them. */
-    void takeOver(String holder, Received message) {
-        inTurn(() -> mustSucceed("taking over " + message, () -> {
-            Session.Call rollback = enter().startWithNext(Ask.ROLLBACK, new Encoder().text(Wire.Rollback.GTRID, holder)
-                .message(Wire.Rollback.BLAME, Verdict.NONE.encode(session)));
-            Fields taken = session.ask(Ask.RECEIVE_AT, new Encoder().message(Wire.ReceiveAt.TRANSACTION, name)
-                .text(Wire.ReceiveAt.QUEUE, message.queue())
-                .message(Wire.ReceiveAt.PLACE, Received.place(message.place())), Session.ANSWERED_WITHIN);
-            session.settle(rollback);
-            if (!taken.text(Wire.Received.ID).equals(message.id())) {
-                throw new RefusedException(RefusedException.INVALID, "another message is in its place");
-            }
-            return null;
-        }));
-    }
-
     /** Reads the response to a receive. It is null if the wait was ended by closing the session. */
     private List<Received> take(Session from, String queue, Fields answer) {
         if (answer == null) {

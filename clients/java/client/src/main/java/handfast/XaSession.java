@@ -41,19 +41,6 @@ public final class XaSession extends QueueOperations implements AutoCloseable {
         return resource.hasLostBranch();
     }
 
-    /**
-     * Rolls back {@code holder} without blame, and receives its message again in the present branch. It is meant for
-     * containers that begin a transaction only once they have a message. It throws if another consumer gets the message
-     * in between, as a waiting one does. The branch can then only roll back.
-     */
-    public void takeOver(Transaction holder, Received message) {
-        try {
-            work().takeOver(holder.work().id(), message);
-        } finally {
-            holder.rollback();
-        }
-    }
-
     /** Keeps the present branch from committing: its {@code end} rolls back, and reports this cause. */
     public void setRollbackOnly(Throwable cause) {
         work().failPart("the session's work", Objects.requireNonNull(cause, "cause"));

@@ -102,7 +102,7 @@ final class Dispatcher {
             Deadline deadline = count <= 1 ? Deadline.never() : Deadline.in(idle ? 1 + ROUND_MS / count : 0);
             session.work().acknowledgeDeferred(consumer);
             Delivery delivery = consumer.take(deadline, turn.stop());
-            if (delivery != null && !session.work().passOn(consumer, delivery)) {
+            if (delivery != null) {
                 JmsMessage message = decode(consumer, delivery);
                 // A branch can start or end as soon as the turn is in its listener.
                 session.work().enterListener(delivery);
@@ -148,16 +148,6 @@ final class Dispatcher {
     private static boolean isNews(JMSException error, JMSException previous) {
         return previous == null || error.getClass() != previous.getClass()
                 && (error instanceof InvalidDestinationException || error instanceof IllegalStateException);
-    }
-
-    /** The same as {@link #deliver}, on a thread of an application server. */
-    ListenerFailure deliverOnThisThread(Delivery delivery, JmsMessage message, MessageListener listener) {
-        CURRENT.set(session);
-        try {
-            return deliver(delivery, message, listener);
-        } finally {
-            CURRENT.remove();
-        }
     }
 
     /** Returns null unless the message has to come again. */

@@ -341,47 +341,42 @@ class JmsConnection implements QueueConnection, TopicConnection {
     @Override
     public ConnectionConsumer createConnectionConsumer(
             Destination destination, String selector, ServerSessionPool pool, int max) throws JMSException {
-        return consume(domain, pool, session -> session.createConsumer(destination, selector));
+        throw noConnectionConsumer(domain);
     }
 
     @Override
     public ConnectionConsumer createConnectionConsumer(Queue queue, String selector, ServerSessionPool pool, int max)
             throws JMSException {
-        return consume(Domain.QUEUES, pool, session -> session.createConsumer(queue, selector));
+        throw noConnectionConsumer(Domain.QUEUES);
     }
 
     @Override
     public ConnectionConsumer createConnectionConsumer(Topic topic, String selector, ServerSessionPool pool, int max)
             throws JMSException {
-        return consume(Domain.TOPICS, pool, session -> session.createConsumer(topic, selector));
+        throw noConnectionConsumer(Domain.TOPICS);
     }
 
     @Override
     public ConnectionConsumer createDurableConnectionConsumer(
             Topic topic, String name, String selector, ServerSessionPool pool, int max) throws JMSException {
-        return consume(Domain.TOPICS, pool, session -> session.createDurableConsumer(topic, name, selector, false));
+        throw noConnectionConsumer(Domain.TOPICS);
     }
 
     @Override
     public ConnectionConsumer createSharedConnectionConsumer(
             Topic topic, String name, String selector, ServerSessionPool pool, int max) throws JMSException {
-        return consume(Domain.TOPICS, pool, session -> session.createSharedConsumer(topic, name, selector));
+        throw noConnectionConsumer(Domain.TOPICS);
     }
 
     @Override
     public ConnectionConsumer createSharedDurableConnectionConsumer(
             Topic topic, String name, String selector, ServerSessionPool pool, int max) throws JMSException {
-        return consume(Domain.TOPICS, pool, session -> session.createSharedDurableConsumer(topic, name, selector));
+        throw noConnectionConsumer(Domain.TOPICS);
     }
 
-    private ConnectionConsumer consume(Domain needed, ServerSessionPool pool, JmsConnectionConsumer.Opener opener)
-            throws JMSException {
-        markUsed();
+    private JMSException noConnectionConsumer(Domain needed) throws IllegalStateException {
+        checkOpen();
         domain.check(needed);
-        if (pool == null) {
-            throw new JMSException("a connection consumer needs a server session pool");
-        }
-        JmsSession own = new JmsSession(this, Domain.BOTH, Session.AUTO_ACKNOWLEDGE, new PoolWork(client, pool));
-        return new JmsConnectionConsumer(register(own), pool, opener);
+        return Errors.unsupported("ConnectionConsumer", "use several sessions, each with a message listener");
     }
 }

@@ -105,12 +105,9 @@ final class JmsConsumer implements QueueReceiver, TopicSubscriber {
     }
 
     JmsMessage decode(Delivery delivery) {
-        return decode(delivery.received(), unread.timesOf(delivery.received()));
-    }
-
-    /** {@code unseen} of the message's earlier deliveries do not count. */
-    JmsMessage decode(Received received, int unseen) {
-        JmsMessage message = MessageMapping.decode(received, unseen, destination, session.connection());
+        Received received = delivery.received();
+        JmsMessage message =
+            MessageMapping.decode(received, unread.timesOf(received), destination, session.connection());
         message.delivered(session);
         return message;
     }

@@ -4,6 +4,7 @@ import jakarta.jms.BytesMessage;
 import jakarta.jms.Destination;
 import jakarta.jms.IllegalStateException;
 import jakarta.jms.JMSException;
+import jakarta.jms.JMSRuntimeException;
 import jakarta.jms.MapMessage;
 import jakarta.jms.Message;
 import jakarta.jms.MessageListener;
@@ -36,7 +37,6 @@ class JmsSession implements QueueSession, TopicSession {
     private final Set<JmsConsumer> consumers = ConcurrentHashMap.newKeySet();
     private final Object closeLock = new Object();
     private final Dispatcher dispatcher = new Dispatcher(this);
-    private final SessionListener sessionListener = new SessionListener(this);
     private volatile boolean closed;
 
     JmsSession(JmsConnection connection, Domain domain, int mode, Work work) {
@@ -65,10 +65,6 @@ class JmsSession implements QueueSession, TopicSession {
 
     final Dispatcher dispatcher() {
         return dispatcher;
-    }
-
-    final SessionListener sessionListener() {
-        return sessionListener;
     }
 
     final boolean isClosed() {
@@ -158,7 +154,6 @@ class JmsSession implements QueueSession, TopicSession {
         synchronized (closeLock) {
             if (!closed) {
                 closed = true;
-                sessionListener.releaseLoaded();
                 work.close();
                 consumers.forEach(JmsConsumer::close);
                 asyncSends.close();
@@ -188,22 +183,20 @@ class JmsSession implements QueueSession, TopicSession {
     @Override
     public MessageListener getMessageListener() throws JMSException {
         checkOpen();
-        return sessionListener.get();
+        return null;
     }
 
     @Override
     public void setMessageListener(MessageListener listener) throws JMSException {
         checkOpen();
-        if (listener != null && work instanceof LocalWork) {
-            throw Errors.unsupported("a message listener on a transacted or CLIENT_ACKNOWLEDGE session",
-                    "use an XA session or AUTO_ACKNOWLEDGE, or set the listener on a consumer");
+        if (listener != null) {
+            throw Errors.unsupported("a session's message listener", "set the listener on a consumer");
         }
-        sessionListener.set(listener);
     }
 
     @Override
     public void run() {
-        sessionListener.run();
+        throw new JMSRuntimeException("Session.run is not supported; set a message listener on a consumer");
     }
 
     @Override

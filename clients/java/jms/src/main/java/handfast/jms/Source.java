@@ -30,10 +30,7 @@ record Source(String queue, byte[] key, String selector, Runnable release, Subsc
     }
 
     ReceiveOptions options(Duration wait, Stop stop) {
-        return selecting(ReceiveOptions.waiting(wait).withStop(stop).inOrder());
-    }
-
-    ReceiveOptions selecting(ReceiveOptions options) {
+        ReceiveOptions options = ReceiveOptions.waiting(wait).withStop(stop).inOrder();
         return key != null ? options.withKey(key) : selector != null ? options.withSelector(selector) : options;
     }
 }

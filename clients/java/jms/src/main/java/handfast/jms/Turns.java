@@ -101,10 +101,6 @@ final class Turns {
         endWaits(turn -> !value);
     }
 
-    synchronized boolean isStarted() {
-        return started;
-    }
-
     synchronized void beginClosing() {
         closing = true;
         endWaits(turn -> true);

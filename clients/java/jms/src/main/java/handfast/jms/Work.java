@@ -1,13 +1,11 @@
 package handfast.jms;
 
 import handfast.Handfast;
-import handfast.ReceiveOptions;
 import handfast.Received;
 import handfast.Stop;
 import handfast.Transaction;
 import jakarta.jms.JMSException;
 import java.time.Duration;
-import java.util.function.Supplier;
 
 /**
  * The transactions of a session that acknowledges automatically: each received message has its own, and sends have
@@ -35,15 +33,10 @@ class Work {
 
     /** Returns null if there is no message, which may be before the wait is over. */
     Delivery receive(Source source, Duration wait, Stop stop) throws JMSException {
-        return receiveAlone(source.queue(), source.options(wait, stop));
-    }
-
-    /** Receives in a new transaction. */
-    final Delivery receiveAlone(String queue, ReceiveOptions options) throws JMSException {
         Transaction own = begin();
         Received received = null;
         try {
-            received = Errors.checked(() -> own.receive(queue, options));
+            received = Errors.checked(() -> own.receive(source.queue(), source.options(wait, stop)));
             return received == null ? null : new Delivery(received, own);
         } finally {
             if (received == null) {
@@ -65,16 +58,6 @@ class Work {
     /** Does what {@link #acknowledge} has put off, because this consumer closes or asks for another message. */
     void acknowledgeDeferred(JmsConsumer consumer) {
         // Only an XA session puts it off.
-    }
-
-    /** Returns true if another session has got the message, in place of the consumer's listener. */
-    boolean passOn(JmsConsumer consumer, Delivery delivery) throws JMSException {
-        return false;
-    }
-
-    /** Calls the session's own listener for a message that was passed on to it, and ends that delivery. */
-    void process(PoolWork.Loaded loaded, Supplier<ListenerFailure> listener) throws JMSException {
-        leaveListener(loaded.delivery(), listener.get());
     }
 
     /** Precedes the call of a listener, on its thread. */

@@ -1,13 +1,11 @@
 package handfast.jms;
 
 import handfast.Handfast;
-import handfast.HandfastException;
 import handfast.Received;
 import handfast.Stop;
 import handfast.XaSession;
 import jakarta.jms.JMSException;
 import java.time.Duration;
-import java.util.function.Supplier;
 import javax.transaction.xa.XAResource;
 
 /** The branches of an XA session. It leaves the calls between them to {@link UnenlistedWork}. */
@@ -17,8 +15,6 @@ final class XaWork extends Work {
 
     private final XaSession session;
     private final UnenlistedWork outside;
-    /** The message of the session's own listener on this thread, until a branch has it. */
-    private final ThreadLocal<PoolWork.Loaded> awaitingBranch = new ThreadLocal<>();
 
     XaWork(Handfast client) {
         super(client);
@@ -31,44 +27,7 @@ final class XaWork extends Work {
     }
 
     void observeBoundaries(Runnable before, Runnable after) {
-        session.observeBoundaries(before, () -> {
-            after.run();
-            takeOver();
-        });
-    }
-
-    /** An application server starts the branch before {@code Session.run}, or in the listener as WildFly does. */
-    @Override
-    void process(PoolWork.Loaded loaded, Supplier<ListenerFailure> listener) throws JMSException {
-        session.bindThread();
-        awaitingBranch.set(loaded);
-        try {
-            takeOver();
-            if (listener.get() != null && session.isInBranch()) {
-                refuse(loaded.delivery(), new JMSException("the session's listener has failed"));
-            }
-            if (awaitingBranch.get() != null) {
-                loaded.delivery().abandon("the application server has not begun a transaction for the message");
-            }
-        } finally {
-            awaitingBranch.remove();
-            session.unbindThread();
-        }
-    }
-
-    /** A failure shows at the branch's end. Containers may ignore a failed start, and commit their other resources. */
-    private void takeOver() {
-        PoolWork.Loaded loaded = awaitingBranch.get();
-        if (loaded == null || !session.isInBranch()) {
-            return;
-        }
-        awaitingBranch.remove();
-        try {
-            loaded.moveTo(session);
-        } catch (HandfastException error) {
-            Errors.LOG.log(System.Logger.Level.WARNING, "the transaction for " + loaded.delivery().received()
-                    + " will roll back, because it could not receive that message: " + error.getMessage());
-        }
+        session.observeBoundaries(before, after);
     }
 
     boolean hasLostBranch() {
