@@ -24,7 +24,8 @@ build_wildfly() {
     cat handfast.cli test.cli >all.cli
     sh wildfly/bin/jboss-cli.sh --file=all.cli >cli.log || { cat cli.log; exit 1; }
     javac -cp "$(find wildfly/modules/system/layers/base/jakarta -name '*.jar' -printf %p:)" -d classes Orders.java
-    jar --create --file wildfly/standalone/deployments/shop.jar -C classes .
+    archive=wildfly/standalone/deployments/shop.jar
+    jar --create --file "$archive" -C classes .
     start='sh wildfly/bin/standalone.sh -Djboss.tx.node.id=shop-1' started=WFLYSRV0025
 }
 
@@ -38,11 +39,12 @@ if ! command -v "build_${1:-}" >/dev/null; then
     echo "usage: $0 wildfly|quarkus [DIRECTORY]" >&2
     exit 2
 fi
-unset JBOSS_HOME
+unset JBOSS_HOME archive
 export JAVA_TOOL_OPTIONS='-XX:TieredStopAtLevel=1 -XX:+UseSerialGC'
 mkdir "${2:-$scratch/shop}"
 cd "${2:-$scratch/shop}"
 cp -R "$modules/app-servers/$1/." .
 mvn --batch-mode --quiet --file "$modules" --projects jms --also-make install -DskipTests
 "build_$1"
-python3 "$checkout/clients/conformance/app_server_kills.py" --kills "${HANDFAST_KILLS:-20}" "$start" "$started"
+python3 "$checkout/clients/conformance/app_server_kills.py" --kills "${HANDFAST_KILLS:-20}" \
+    ${archive:+--redeploy "$archive"} "$start" "$started"

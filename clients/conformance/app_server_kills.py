@@ -89,7 +89,7 @@ class Shop:
             **os.environ,
             "HANDFAST_SERVER": self.handfast.pinned_url(),
             "HANDFAST_KEY": self.handfast.add_user("shop"),
-            "SHOP_URL": self.database_url.replace("postgres://handfast@", "jdbc:postgresql://"),
+            "SHOP_URL": self.database_url.replace("postgres://handfast@", "jdbc:postgresql://") + "?autosave=always",
             "SHOP_USER": "handfast",
             "SHOP_PASSWORD": "unused",
             "JAVA_TOOL_OPTIONS": os.environ.get("JAVA_TOOL_OPTIONS", "") + QUICK_RECOVERY,
@@ -134,6 +134,25 @@ class Shop:
             assert found == sent, f"{name}: lost {list(sent - found)}, surplus {list(found - sent)}"
         assert self.bodies("dead-letter") == ["bad"]
 
+    def redeploy(self, archive: Path) -> None:
+        """Redeploys in WildFly under a backlog, while one order is slow. A single failure would make a dead letter."""
+        self.sql(
+            "create function delay() returns trigger language plpgsql as"
+            " $$ begin perform pg_sleep(case new.body when 'slow' then 12 else 1 end); return new; end $$;"
+            " create trigger delay before insert on booking for each row execute function delay()"
+        )
+        self.handfast.run("queue", "set", "orders", "--max-abandoned", "1")
+        self.orders.append("slow")
+        self.send(["slow"])
+        for _ in range(5):
+            self.send_orders()
+        archive.touch()
+        wait_for("the redeployment", lambda: "WFLYSRV0016" in LOG.read_text())
+        assert "WFLYEJB0421" in LOG.read_text(), "the stopping container has refused no delivery"
+        self.sql("drop trigger delay on booking")
+        self.check()
+        self.handfast.run("queue", "set", "orders", "--max-abandoned", "20")
+
     def work_until(self, point: str) -> None:
         """Sends orders, and returns once Handfast has stopped at this point, or for none once it has made progress."""
         if not point:
@@ -163,7 +182,7 @@ class Shop:
         return in_doubt
 
 
-def test(shop: Shop, kills: int) -> None:
+def test(shop: Shop, kills: int, archive: Path | None) -> None:
     shop.send(["bad"])
     shop.send_orders()
     shop.handfast.kill()
@@ -172,6 +191,9 @@ def test(shop: Shop, kills: int) -> None:
     shop.handfast.start()
     shop.check()
     print("the application has started without Handfast, and a failing order is a dead letter", flush=True)
+    if archive:
+        shop.redeploy(archive)
+        print("a redeployment under a backlog has lost nothing", flush=True)
 
     for number, (victims, point) in enumerate(itertools.islice(itertools.cycle(FAULTS), kills), 1):
         shop.work_until(point)
@@ -190,11 +212,12 @@ def test(shop: Shop, kills: int) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--kills", type=int, default=20)
+    parser.add_argument("--redeploy", type=Path, help="the archive in WildFly's directory of deployments")
     parser.add_argument("command", help="starts the application server")
     parser.add_argument("started", help="a text that it logs once it has started")
     arguments = parser.parse_args()
     with contextlib.ExitStack() as stack:
-        test(Shop(stack, arguments.command, arguments.started), arguments.kills)
+        test(Shop(stack, arguments.command, arguments.started), arguments.kills, arguments.redeploy)
 
 
 if __name__ == "__main__":

@@ -15,9 +15,7 @@ import javax.sql.DataSource;
 
 @Dependent
 @MessageDriven(activationConfig = {
-    @ActivationConfigProperty(propertyName = "connectionFactory",
-            propertyValue = "java:global/handfast/XAConnectionFactory"),
-    @ActivationConfigProperty(propertyName = "destination",
+    @ActivationConfigProperty(propertyName = "destinationLookup",
             propertyValue = "java:global/handfast/dynamicQueues/orders")})
 public class Orders implements MessageListener {
     @Inject

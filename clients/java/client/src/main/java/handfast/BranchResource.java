@@ -10,6 +10,7 @@ import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicReference;
 import java.util.concurrent.locks.ReentrantLock;
 import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
@@ -37,7 +38,7 @@ final class BranchResource implements XAResource {
 
     /** {@code deadline} is the manager's timeout, on the {@link Clock}. {@code workers} have used the session in it. */
     private record Association(BranchId xid, SharedBranch branch, Thread starter, long deadline,
-        Set<Thread> workers) { }
+        Set<Thread> workers, AtomicReference<Verdict> verdict) { }
 
     /** An association that another thread than its starter has ended. The program may believe that it works in it. */
     private record EndedElsewhere(BranchId xid, Thread starter, Thread ender, Set<Thread> workers) { }
@@ -124,6 +125,14 @@ final class BranchResource implements XAResource {
     private boolean mayCommit(EndedElsewhere ended) {
         State state = states.get(ended.xid);
         return state == State.ENDED || state == State.SUSPENDED;
+    }
+
+    void setBlame(Blame blame) {
+        Association association = current;
+        if (association != null) {
+            // With a reason, Blame.NONE would report an outage, which can count.
+            association.verdict.set(blame == Blame.NONE ? Verdict.NONE : new Verdict(blame, BY_MANAGER.reason()));
+        }
     }
 
     void bindThread() {
@@ -220,7 +229,7 @@ final class BranchResource implements XAResource {
             SharedBranch branch = SharedBranch.enter(server, xid, flags != TMNOFLAGS, timeoutMs + TIMEOUT_MARGIN);
             states.remove(xid);
             associate(new Association(xid, branch, Thread.currentThread(), Clock.now() + timeoutMs,
-                ConcurrentHashMap.newKeySet()));
+                ConcurrentHashMap.newKeySet(), new AtomicReference<>(BY_MANAGER)));
             endedElsewhere = null;
         } catch (RequestException failure) {
             throw error(failure);
@@ -279,7 +288,7 @@ final class BranchResource implements XAResource {
     }
 
     private void fail(Association association) {
-        boolean confirmed = association.branch.rollBack(BY_MANAGER);
+        boolean confirmed = association.branch.rollBack(association.verdict.get());
         states.put(association.xid, confirmed ? State.ROLLED_BACK : State.FAILED);
     }
 

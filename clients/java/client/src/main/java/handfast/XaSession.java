@@ -46,6 +46,12 @@ public final class XaSession extends QueueOperations implements AutoCloseable {
         work().failPart("the session's work", Objects.requireNonNull(cause, "cause"));
     }
 
+    /** The same, and {@code blame} decides whether that rollback counts as a failure of the received messages. */
+    public void setRollbackOnly(Throwable cause, Blame blame) {
+        setRollbackOnly(cause);
+        resource.setBlame(Objects.requireNonNull(blame, "blame"));
+    }
+
     /**
      * Ties the calling thread to the present branch, or to none, until {@link #unbindThread}. It is meant for the call
      * of a listener, whose work belongs with its message. Another thread's {@code end} waits for that, except with

@@ -150,7 +150,7 @@ class JmsConnection implements QueueConnection, TopicConnection {
         return register(new JmsXaSession(this, served, Errors.checked(() -> new XaWork(client))));
     }
 
-    private <S extends JmsSession> S register(S session) throws JMSException {
+    final <S extends JmsSession> S register(S session) throws JMSException {
         synchronized (lock) {
             if (closed) {
                 session.work().close();

@@ -404,7 +404,7 @@ class JmsSession implements QueueSession, TopicSession {
         return consumer(topic, selector, noLocal, source);
     }
 
-    private JmsConsumer consumer(Destination destination, String selector, boolean noLocal, Source source)
+    final JmsConsumer consumer(Destination destination, String selector, boolean noLocal, Source source)
             throws JMSException {
         JmsConsumer consumer = new JmsConsumer(this, destination, selector, noLocal, source);
         consumers.add(consumer);

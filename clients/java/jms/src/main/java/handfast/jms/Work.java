@@ -1,6 +1,7 @@
 package handfast.jms;
 
 import handfast.Handfast;
+import handfast.ReceiveOptions;
 import handfast.Received;
 import handfast.Stop;
 import handfast.Transaction;
@@ -33,10 +34,15 @@ class Work {
 
     /** Returns null if there is no message, which may be before the wait is over. */
     Delivery receive(Source source, Duration wait, Stop stop) throws JMSException {
+        return receiveAlone(source.queue(), source.options(wait, stop));
+    }
+
+    /** Receives in a new transaction. */
+    final Delivery receiveAlone(String queue, ReceiveOptions options) throws JMSException {
         Transaction own = begin();
         Received received = null;
         try {
-            received = Errors.checked(() -> own.receive(source.queue(), source.options(wait, stop)));
+            received = Errors.checked(() -> own.receive(queue, options));
             return received == null ? null : new Delivery(received, own);
         } finally {
             if (received == null) {

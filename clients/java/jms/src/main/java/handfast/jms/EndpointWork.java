@@ -1,0 +1,57 @@
+package handfast.jms;
+
+import handfast.Blame;
+import handfast.Handfast;
+import handfast.ReceiveOptions;
+import handfast.Received;
+import handfast.Stop;
+import handfast.XaSession;
+import jakarta.jms.JMSException;
+import java.time.Duration;
+import javax.transaction.xa.XAResource;
+
+/** The receives for a message-driven bean: in the container's transaction if the bean has one, or else in their own. */
+final class EndpointWork extends Work {
+    /** Null for a bean without a container-managed transaction. */
+    private final XaSession branch;
+
+    EndpointWork(Handfast client, boolean transacted) {
+        super(client);
+        branch = transacted ? client.xaSession() : null;
+    }
+
+    XAResource resource() {
+        return branch == null ? null : branch.getXAResource();
+    }
+
+    @Override
+    Delivery receive(Source source, Duration wait, Stop stop) throws JMSException {
+        ReceiveOptions options = source.passingRetries(wait, stop);
+        if (branch == null) {
+            return receiveAlone(source.queue(), options);
+        }
+        if (!branch.isInBranch()) {
+            throw new JMSException("the application server has not enlisted Handfast in its transaction");
+        }
+        Received received = Errors.checked(() -> branch.receive(source.queue(), options));
+        return received == null ? null : new Delivery(received, null);
+    }
+
+    /** Keeps what has been received from being committed. {@code delivery} is null if the receive has thrown. */
+    void fail(Delivery delivery, Throwable cause, boolean counts) throws JMSException {
+        if (branch != null && branch.isInBranch() && !branch.hasLostBranch()) {
+            branch.setRollbackOnly(cause, counts ? Blame.UNKNOWN : Blame.NONE);
+        } else if (delivery != null && counts) {
+            delivery.abandon(cause);
+        } else if (delivery != null) {
+            delivery.release();
+        }
+    }
+
+    @Override
+    void close() {
+        if (branch != null) {
+            branch.close();
+        }
+    }
+}

@@ -1,0 +1,170 @@
+package handfast.jms;
+
+import handfast.Stop;
+import handfast.Tracing;
+import jakarta.jms.IllegalStateException;
+import jakarta.jms.InvalidDestinationException;
+import jakarta.jms.InvalidSelectorException;
+import jakarta.jms.JMSException;
+import jakarta.jms.Message;
+import jakarta.jms.MessageListener;
+import jakarta.jms.Session;
+import jakarta.resource.ResourceException;
+import jakarta.resource.spi.InvalidPropertyException;
+import jakarta.resource.spi.endpoint.MessageEndpoint;
+import jakarta.resource.spi.endpoint.MessageEndpointFactory;
+import java.lang.System.Logger.Level;
+import java.lang.reflect.Method;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.LockSupport;
+
+/** A thread that delivers to a message-driven bean, one message at a time, on a connection of its own. */
+final class EndpointWorker {
+    private static final Method ON_MESSAGE = MessageListener.class.getMethods()[0];
+    /** The wait for a message is short, because it counts towards the transaction's timeout. */
+    private static final long WAIT_MS = 1_000;
+    private static final long PAUSE_MS = 1_000;
+    /** What WildFly throws in place of calling a bean that it is stopping. */
+    private static final String UNAVAILABLE = "EJBComponentUnavailableException";
+
+    private final MessageEndpointFactory endpoints;
+    private final HandfastActivationSpec spec;
+    private final boolean isFirst;
+    private final Stop stop = new Stop();
+    private final CompletableFuture<Void> ended = new CompletableFuture<>();
+    private JmsConnection connection;
+    private EndpointWork work;
+    private JmsConsumer consumer;
+    /** The text of the last attempt's failure, or null. */
+    private String failure;
+
+    EndpointWorker(MessageEndpointFactory endpoints, HandfastActivationSpec spec, boolean isFirst) {
+        this.endpoints = endpoints;
+        this.spec = spec;
+        this.isFirst = isFirst;
+    }
+
+    /** Subscribes before the deployment is complete. It throws only if a later attempt would be useless. */
+    void openEarly() throws ResourceException {
+        try {
+            open();
+        } catch (InvalidSelectorException | InvalidPropertyException | NoSuchMethodException error) {
+            close();
+            throw new InvalidPropertyException(error.getMessage(), error);
+        } catch (JMSException error) {
+            report(error);
+        }
+    }
+
+    void start() {
+        new Thread(this::run, "handfast-jms-bean").start();
+    }
+
+    void stop() {
+        stop.stop();
+    }
+
+    void awaitEnd() {
+        ended.join();
+    }
+
+    private void run() {
+        try {
+            while (!stop.isStopped()) {
+                attempt();
+            }
+            close();
+        } finally {
+            ended.complete(null);
+        }
+    }
+
+    private void attempt() {
+        try {
+            if (consumer != null) {
+                deliverInEndpoint();
+                failure = null;
+            } else if (isFirst || spec.isShared()) {
+                open();
+            } else {
+                stop();
+            }
+        } catch (Exception | Error error) {
+            report(error);
+            // After other failures the client reconnects by itself, and a close could end a subscription.
+            if (error instanceof InvalidDestinationException || error instanceof IllegalStateException) {
+                close();
+            }
+            Thread.interrupted();
+            LockSupport.parkNanos(TimeUnit.MILLISECONDS.toNanos(PAUSE_MS));
+        }
+    }
+
+    private void open() throws JMSException, InvalidPropertyException, NoSuchMethodException {
+        close();
+        connection = spec.connect();
+        work = new EndpointWork(connection.client(), endpoints.isDeliveryTransacted(ON_MESSAGE));
+        JmsSession session = new JmsSession(connection, Domain.BOTH, Session.AUTO_ACKNOWLEDGE, work);
+        consumer = spec.consume(connection.register(session));
+    }
+
+    private void close() {
+        try {
+            if (connection != null) {
+                connection.close();
+            }
+        } catch (JMSException | RuntimeException error) {
+            report(error);
+        }
+        connection = null;
+        consumer = null;
+    }
+
+    private void deliverInEndpoint() throws Exception {
+        if (failure != null) {
+            // The transaction manager would log each enlistment that fails.
+            connection.client().checkConnection();
+        }
+        MessageEndpoint endpoint = endpoints.createEndpoint(work.resource());
+        AutoCloseable release = endpoint::release;
+        // A beforeDelivery that throws may have begun the transaction, so afterDelivery follows it too.
+        AutoCloseable completion = endpoint::afterDelivery;
+        try (release; completion) {
+            endpoint.beforeDelivery(ON_MESSAGE);
+            deliver((MessageListener) endpoint);
+        }
+    }
+
+    /** The container rolls back only for what the bean throws. After its own exceptions, it would commit. */
+    private void deliver(MessageListener bean) throws JMSException {
+        Delivery delivery = null;
+        try {
+            delivery = consumer.take(Deadline.in(WAIT_MS), stop);
+            if (delivery == null) {
+                return;
+            }
+            Message message = consumer.decode(delivery);
+            Tracing.process(connection.client(), delivery.received(), () -> bean.onMessage(message));
+        } catch (Throwable error) {
+            Thread.interrupted();
+            boolean counts = delivery != null && !error.getClass().getSimpleName().equals(UNAVAILABLE);
+            work.fail(delivery, error, counts);
+            if (!counts) {
+                throw error;
+            }
+            // The queue's retry delay is the pause for this message, and the others need none.
+            Errors.LOG.log(Level.WARNING, "the bean has failed on " + delivery.received() + ": " + error);
+            return;
+        }
+        Thread.interrupted();
+        delivery.acknowledge();
+    }
+
+    private void report(Throwable error) {
+        if (!error.toString().equals(failure)) {
+            failure = error.toString();
+            Errors.LOG.log(Level.WARNING, "a delivery from " + spec + " has failed, and is tried again", error);
+        }
+    }
+}

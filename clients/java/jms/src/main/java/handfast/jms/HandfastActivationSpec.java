@@ -1,0 +1,148 @@
+package handfast.jms;
+
+import jakarta.jms.Destination;
+import jakarta.jms.JMSException;
+import jakarta.jms.Topic;
+import jakarta.resource.spi.ActivationSpec;
+import jakarta.resource.spi.InvalidPropertyException;
+import jakarta.resource.spi.ResourceAdapter;
+import javax.naming.InitialContext;
+import javax.naming.NamingException;
+
+/** The activation properties of a message-driven bean. The WildFly guide describes them. */
+public final class HandfastActivationSpec implements ActivationSpec {
+    private ResourceAdapter adapter;
+    private String connectionFactoryLookup;
+    private String destinationLookup;
+    private String destination;
+    private String destinationType = "jakarta.jms.Queue";
+    private String messageSelector;
+    private String acknowledgeMode = "Auto-acknowledge";
+    private String subscriptionDurability = "NonDurable";
+    private String subscriptionName;
+    private String clientId;
+    private String maxSession = "15";
+
+    public void setConnectionFactoryLookup(String value) {
+        connectionFactoryLookup = value;
+    }
+
+    public void setDestinationLookup(String value) {
+        destinationLookup = value;
+    }
+
+    public void setDestination(String value) {
+        destination = value;
+    }
+
+    public void setDestinationType(String value) {
+        destinationType = value;
+    }
+
+    public void setMessageSelector(String value) {
+        messageSelector = value;
+    }
+
+    public void setAcknowledgeMode(String value) {
+        acknowledgeMode = value;
+    }
+
+    public void setSubscriptionDurability(String value) {
+        subscriptionDurability = value;
+    }
+
+    public void setSubscriptionName(String value) {
+        subscriptionName = value;
+    }
+
+    public void setClientId(String value) {
+        clientId = value;
+    }
+
+    public void setMaxSession(String value) {
+        maxSession = value;
+    }
+
+    @Override
+    public ResourceAdapter getResourceAdapter() {
+        return adapter;
+    }
+
+    @Override
+    public void setResourceAdapter(ResourceAdapter value) {
+        adapter = value;
+    }
+
+    @Override
+    public void validate() throws InvalidPropertyException {
+        require(destination == null ^ destinationLookup == null, "set either destination or destinationLookup");
+        require(destination == null || !destination.startsWith("java:"), "give a JNDI name as destinationLookup");
+        require(destinationType.matches("(jakarta|javax)\\.jms\\.(Queue|Topic)"),
+                "destinationType must be jakarta.jms.Queue or jakarta.jms.Topic");
+        require(acknowledgeMode.matches("(?i)(Auto|Dups-ok)-acknowledge"),
+                "acknowledgeMode must be Auto-acknowledge or Dups-ok-acknowledge");
+        require(subscriptionDurability.matches("(?i)(Non)?Durable"),
+                "subscriptionDurability must be Durable or NonDurable");
+        require(!isDurable() || subscriptionName != null, "a durable subscription needs a subscriptionName");
+        require(maxSession.matches("[1-9][0-9]{0,2}"), "maxSession must be a number from 1 to 999");
+    }
+
+    private static void require(boolean condition, String rule) throws InvalidPropertyException {
+        if (!condition) {
+            throw new InvalidPropertyException(rule);
+        }
+    }
+
+    private boolean isDurable() {
+        return subscriptionDurability.equalsIgnoreCase("Durable");
+    }
+
+    int workers() {
+        return Integer.parseInt(maxSession);
+    }
+
+    /** Returns false if each further consumer would get its own copy of a message. */
+    boolean isShared() throws JMSException, InvalidPropertyException {
+        return subscriptionName != null || !Destinations.isTopic(resolve());
+    }
+
+    JmsConnection connect() throws JMSException, InvalidPropertyException {
+        HandfastConnectionFactory factory = connectionFactoryLookup == null ? new HandfastConnectionFactory()
+                : lookUp(connectionFactoryLookup, HandfastConnectionFactory.class);
+        return factory.connect(JmsConnection::new, Domain.BOTH, null);
+    }
+
+    /** The client ID is only a part of the subscription's name, so that all workers and servers can use it. */
+    JmsConsumer consume(JmsSession session) throws JMSException, InvalidPropertyException {
+        Destination from = resolve();
+        if (subscriptionName == null) {
+            return session.createConsumer(from, messageSelector);
+        }
+        require(Destinations.isTopic(from), "subscriptionName needs a topic; set destinationType");
+        Subscriptions.Kind kind = isDurable() ? Subscriptions.Kind.SHARED_DURABLE : Subscriptions.Kind.SHARED;
+        return session.consumer(from, messageSelector, false, session.connection().subscriptions()
+                .named(kind, (Topic) from, clientId, subscriptionName, new Filter(messageSelector, null)));
+    }
+
+    private Destination resolve() throws JMSException, InvalidPropertyException {
+        if (destinationLookup != null) {
+            return lookUp(destinationLookup, Destination.class);
+        }
+        return destinationType.endsWith("Topic") ? new HandfastTopic(destination) : new HandfastQueue(destination);
+    }
+
+    private static <T> T lookUp(String name, Class<T> type) throws JMSException, InvalidPropertyException {
+        try {
+            Object found = InitialContext.doLookup(name);
+            require(type.isInstance(found), name + " is not a " + type.getName());
+            return type.cast(found);
+        } catch (NamingException error) {
+            throw Errors.linked(new JMSException("cannot look up " + name), error);
+        }
+    }
+
+    @Override
+    public String toString() {
+        return destination == null ? destinationLookup : destination;
+    }
+}

@@ -1,0 +1,157 @@
+package handfast.jms;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertNull;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+
+import handfast.TestXid;
+import jakarta.jms.Message;
+import jakarta.jms.MessageListener;
+import jakarta.resource.ResourceException;
+import jakarta.resource.spi.InvalidPropertyException;
+import jakarta.resource.spi.endpoint.MessageEndpoint;
+import jakarta.resource.spi.endpoint.MessageEndpointFactory;
+import java.lang.reflect.Method;
+import java.lang.reflect.Proxy;
+import java.util.List;
+import java.util.Map;
+import java.util.UUID;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.TimeUnit;
+import javax.naming.Context;
+import javax.transaction.xa.XAException;
+import javax.transaction.xa.XAResource;
+import javax.transaction.xa.Xid;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+
+/** Makes the calls of an application server. The real one runs in .ci/app-servers.sh. */
+class ResourceAdapterTest extends ServerFixture {
+    private static final class EJBComponentUnavailableException extends RuntimeException {
+        private static final long serialVersionUID = 1;
+    }
+
+    /** Commits whatever {@code onMessage} has thrown, as WildFly does outside of its transaction interceptor. */
+    private final class Endpoint implements MessageEndpoint, MessageListener {
+        private final Xid xid = new TestXid(7, UUID.randomUUID().toString(), "bean");
+        private final XAResource resource;
+
+        Endpoint(XAResource resource) {
+            this.resource = resource;
+        }
+
+        @Override
+        public void beforeDelivery(Method method) throws ResourceException {
+            try {
+                if (resource != null) {
+                    resource.start(xid, XAResource.TMNOFLAGS);
+                }
+            } catch (XAException error) {
+                throw new ResourceException(error);
+            }
+        }
+
+        @Override
+        public void onMessage(Message message) {
+            RuntimeException failure = failures.poll();
+            if (failure != null) {
+                throw failure;
+            }
+            seen.add(message);
+        }
+
+        @Override
+        public void afterDelivery() throws ResourceException {
+            try {
+                if (resource != null) {
+                    resource.end(xid, XAResource.TMSUCCESS);
+                    resource.commit(xid, true);
+                }
+            } catch (XAException error) {
+                throw new ResourceException(error);
+            }
+        }
+
+        @Override
+        public void release() { }
+    }
+
+    private final HandfastResourceAdapter adapter = new HandfastResourceAdapter();
+    private final HandfastActivationSpec spec = new HandfastActivationSpec();
+    private final BlockingQueue<RuntimeException> failures = new LinkedBlockingQueue<>();
+    private final BlockingQueue<Message> seen = new LinkedBlockingQueue<>();
+
+    private void activate(String destination, boolean transacted) throws ResourceException {
+        System.setProperty(Context.INITIAL_CONTEXT_FACTORY, HandfastInitialContextFactory.class.getName());
+        System.setProperty(Context.PROVIDER_URL, url());
+        spec.setConnectionFactoryLookup("ConnectionFactory");
+        spec.setDestination(destination);
+        spec.setMaxSession("3");
+        Class<?>[] types = {MessageEndpointFactory.class};
+        Object endpoints = Proxy.newProxyInstance(getClass().getClassLoader(), types, (self, method, arguments) ->
+            switch (method.getName()) {
+                case "createEndpoint" -> new Endpoint((XAResource) arguments[0]);
+                case "isDeliveryTransacted" -> transacted;
+                default -> method.invoke(this, arguments);
+            });
+        adapter.endpointActivation((MessageEndpointFactory) endpoints, spec);
+    }
+
+    @AfterEach
+    void deactivate() {
+        adapter.stop();
+        System.clearProperty(Context.INITIAL_CONTEXT_FACTORY);
+        System.clearProperty(Context.PROVIDER_URL);
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {true, false})
+    void aFailedDeliveryComesAgainAndTheContainersRefusalDoesNotCount(boolean transacted) throws Exception {
+        queue = newQueue(Map.of("retry", "1ms", "max-abandoned", "2"));
+        failures.addAll(List.of(new EJBComponentUnavailableException(), new IllegalStateException("failed")));
+        send(queue, "a");
+        activate(queue.getQueueName(), transacted);
+        assertDelivery("a", 3, seen.take());
+        adapter.stop();
+        assertEquals(0, count(queue));
+    }
+
+    @Test
+    void aMessageThatWaitsForItsRetryIsPassed() throws Exception {
+        queue = newQueue(Map.of("retry", "1h"));
+        failures.addAll(List.of(new IllegalStateException("retried at once"), new IllegalStateException("delayed")));
+        send(queue, "bad");
+        activate(queue.getQueueName(), true);
+        await(() -> failures.isEmpty() && client.queue(queue.getQueueName()).locked() == 0);
+        send(queue, "good");
+        assertDelivery("good", 1, seen.take());
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"unnamed", "NonDurable", "Durable"})
+    void aTopicsMessageReachesTheBeanOnce(String kind) throws Exception {
+        run("queue", "create", kind, "--topic");
+        spec.setDestinationType("jakarta.jms.Topic");
+        if (!kind.equals("unnamed")) {
+            spec.setSubscriptionDurability(kind);
+            spec.setSubscriptionName(kind);
+            spec.setClientId("shop");
+        }
+        activate(kind, true);
+        for (String text : List.of("a", "b")) {
+            send(new HandfastTopic(kind), text);
+            assertDelivery(text, 1, seen.take());
+            assertNull(seen.poll(200, TimeUnit.MILLISECONDS));
+        }
+    }
+
+    @Test
+    void badPropertiesFailTheDeployment() {
+        assertThrows(InvalidPropertyException.class, () -> activate(null, true));
+        spec.setMessageSelector("a = = 1");
+        assertThrows(InvalidPropertyException.class, () -> activate(queue.getQueueName(), true));
+    }
+}
