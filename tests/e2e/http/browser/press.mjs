@@ -65,7 +65,7 @@ const queues = async (page) => {
   await press("Subscribe");
   await see("Subscription saved.");
   await follow("Search");
-  await fill("correlation ID or label", "reminder");
+  await fill(/^Text/, "reminder");
   await press("Search");
   await follow("reminder");
   await unfold("Remove");
