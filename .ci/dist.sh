@@ -65,14 +65,13 @@ guide_python() {
     shop "$(block ../../clients/python/README sh 4); venv/bin/python shop.py"
 }
 
+# The guide's program needs PostgreSQL, which its crash test starts.
 guide_node() {
     use_node
     export npm_config_ignore_scripts=true npm_config_audit=false npm_config_fund=false npm_config_loglevel=error
-    cp "$files"/handfast-*.tgz .
+    cp "$files"/handfast-*.tgz "$checkout"/clients/node/examples/shop/* .
     block node sh 2 | sh -e
-    use_sqlite_addon
-    block node ts 1 >shop.ts
-    shop "$(block node sh 3 && block node sh 4)"
+    "$HANDFAST_PROGRAM" crash-test --plan crash-test.toml --kills 3
 }
 
 # The local repository starts without Handfast. A project that still asks for 0.1.0 must get the new jar.
