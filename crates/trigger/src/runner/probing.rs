@@ -61,7 +61,8 @@ impl Runner {
     }
 
     async fn find_probe(&self, reporter: &Reporter) -> Result<Found, FailureKind> {
-        let held: Vec<_> = self.breaker().held().iter().map(|held| held.tried).collect();
+        let rules: Vec<_> = self.breaker().held().iter().map(|held| held.tried.rule).collect();
+        let is_held = |id| self.breaker().held().iter().any(|held| held.tried.id == id);
         let suspects_outage = self.breaker().suspects_outage();
         let (mut options, mut keys, mut otherwise) = (PeekOptions::new().held(true), BTreeSet::new(), Found::Nothing);
         for _ in 0..PROBE_PAGES_MAX {
@@ -72,14 +73,16 @@ impl Runner {
                 let message = &peeked.message;
                 let is_first = self.key_of(message).is_none_or(|key| keys.insert(key.to_vec()));
                 let may_be_delayed = message.attempts.max(message.abandoned) > 0;
-                if !is_first || held.iter().any(|held| held.id == message.id) || may_be_delayed && !suspects_outage {
+                if !is_first || is_held(message.id) || may_be_delayed && !suspects_outage {
                     continue;
                 }
                 match self.receive_at(message.id, peeked.place, reporter).await? {
+                    // It has failed in another worker in the meantime.
+                    Found::Message(found) if is_held(message.id) => release(found.0, reporter).await,
                     Found::Message(found) => {
                         // Another rule's message proves nothing, so it must not lose its retry delay.
                         let rule = self.routes.rule_of(&found.1).await;
-                        if !may_be_delayed || held.iter().any(|held| Some(held.rule) == rule) {
+                        if !may_be_delayed || rule.is_some_and(|rule| rules.contains(&rule)) {
                             return Ok(Found::Message(found));
                         }
                         release(found.0, reporter).await;

@@ -35,6 +35,8 @@ fn assert_backlog_waits_for_partition(shop: &Shop, (workers, dead): (&str, usize
     shop.send((100..110).map(order));
     let mut trigger = Trigger::start(shop.booking("insert into parts values (:id)").args(["--workers", workers]));
     trigger.until_logged("orders is stalled");
+    // If one message were tried twice, the alert would come before the circuit breaker has tripped.
+    assert!(!trigger.log().contains("failing for 4 of"), "{}", trigger.log());
     shop.sql(add);
     shop.until_booked(&mut trigger);
     assert_eq!((shop.rows_in("parts"), length(&shop.server, "dead-letter")), (10 - dead, dead));
