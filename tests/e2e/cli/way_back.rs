@@ -2,7 +2,6 @@
 //! letters return over `plant`'s own connection.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::process::Command;
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -368,14 +367,9 @@ fn a42_a43_acknowledgments_and_the_journal_are_exact_over_kills() {
 pub fn older(args: &[&str]) -> Command {
     static PATH: OnceLock<String> = OnceLock::new();
     let build = || {
-        let checkout = Path::new(env!("CARGO_TARGET_TMPDIR")).join("61d1deb");
-        std::fs::create_dir_all(&checkout).unwrap();
-        Run::of(Command::new("git").args(["archive", "61d1deb", "--output"]).arg(checkout.join("source.tar"))).done();
-        Run::of(Command::new("tar").args(["-xf", "source.tar"]).current_dir(&checkout)).done();
-        let mut cargo = Command::new(env!("CARGO"));
-        cargo.args(["build", "--locked", "--bin", "handfast", "--target-dir", "target"]);
-        assert!(cargo.env("CARGO_PROFILE_DEV_OPT_LEVEL", "0").current_dir(&checkout).status().unwrap().success());
-        checkout.join("target/debug/handfast").display().to_string()
+        let built = Command::new(".ci/old-build.sh").arg("61d1deb").output().unwrap();
+        assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
+        String::from_utf8(built.stdout).unwrap().trim_end().to_owned()
     };
     program(PATH.get_or_init(|| std::env::var("HANDFAST_OLDER").unwrap_or_else(|_| build())), args)
 }
