@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import functools
 import socket
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -31,6 +33,16 @@ def test_a_server_recovers_after_a_kill(handfast_server: PrivateServer, handfast
     handfast_server.start()
     with handfast.connect(handfast_server.url) as hf:
         assert hf.receive("orders").text == "order"
+
+
+def test_a_test_leaves_its_servers_log_but_no_data(tmp_path: Path) -> None:
+    (tmp_path / "test_shop.py").write_text(
+        "def test_passes(handfast_server): pass\ndef test_fails(handfast_server): assert False\n"
+    )
+    command = [sys.executable, "-m", "pytest", "--basetemp", "kept"]
+    assert "1 failed, 1 passed" in subprocess.run(command, cwd=tmp_path, capture_output=True, text=True).stdout
+    logs = list(tmp_path.glob("kept/handfast?/server.log"))
+    assert [log.with_name("data").exists() for log in logs] == [False, False]
 
 
 def test_a_server_avoids_a_taken_port_and_ignores_the_developers_settings(

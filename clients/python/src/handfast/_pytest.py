@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Iterator
 
 import pytest
@@ -16,8 +17,11 @@ def handfast_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[TestSe
 
     A client with a URL of its own does so from the first call of `apply`, `add_database` or `drain`.
     """
-    with _replace_usual_server(tmp_path_factory.mktemp("handfast")) as server:
+    directory = tmp_path_factory.mktemp("handfast")
+    with _replace_usual_server(directory) as server:
         yield server
+    # pytest keeps the directories of its last three runs, and each server preallocates its log segments.
+    shutil.rmtree(directory / "data", ignore_errors=True)
 
 
 @pytest.fixture
