@@ -267,12 +267,15 @@ class Handfast:
             self._process = None
 
     @contextlib.contextmanager
-    def running(self) -> Iterator[Handfast]:
+    def running(self, *, keeps_data: bool = False) -> Iterator[Handfast]:
+        """Unless the block raises, the data directory with its preallocated log segments is deleted afterwards."""
         try:
             self.start()
             yield self
         finally:
             self.kill()
+        if not keeps_data:
+            shutil.rmtree(self.path / "data", ignore_errors=True)
 
     def add(self, name: str, *args: str) -> None:
         """Registers a resource, and waits until the server has reached it."""

@@ -54,7 +54,7 @@ def error_after(server: Handfast, failures: int) -> str:
 
 def test_every_order_is_booked_once_and_in_order(tmp_path: Path, shop: psycopg.Connection[Any]) -> None:
     url = f"postgres://handfast@127.0.0.1:{shop.info.port}/week"
-    with Handfast(tmp_path).running() as server:
+    with Handfast(tmp_path).running(keeps_data=True) as server:
         server.add("shop", "--postgres", url, "--schema", "handfast")
         server.run("queue", "create", "orders", "--order", "strict", "--max-failures", "3")
         server.run("queue", "create", "shipments")
