@@ -67,6 +67,7 @@ impl Manager {
         out: &mut Vec<Action>,
     ) -> Result<(Vec<Received>, usize), StoreError> {
         let cx = &mut StepContext { state, store, now, out };
+        self.resume_deletes(cx);
         let (id, branch) = self.branches.active(xid).expect("it has just started");
         (branch.consumer.origin.1, branch.consumer.in_order) = (self.failures.host, batch.in_order);
         branch.consumer.is_ahead = true;

@@ -67,7 +67,8 @@ impl Manager {
         self.enqueue_removal(cx, name, queue, Removal::delete(queue, caller.request, fate))
     }
 
-    /// Resumes the deletes that an earlier leader began.
+    /// Resumes the deletes that an earlier leader began. Also notes the messages in doubt, so it must precede every
+    /// receive (Q31).
     pub(super) fn resume_deletes(&mut self, cx: &mut StepContext<'_>) {
         if std::mem::replace(&mut self.resumed, true) {
             return;

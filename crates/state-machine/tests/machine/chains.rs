@@ -87,6 +87,17 @@ fn c2_an_exclusive_reader_passes_only_its_own_chain() {
 }
 
 #[test]
+fn q31_a_receive_ahead_before_a_new_leaders_first_tick_passes_no_message_in_doubt() {
+    let (mut world, head) = with_head(World::new());
+    world.coordinator(Coordinator::Commit { id: head, votes: Votes::default() }).unwrap();
+    let (ids, _) = ahead(&mut world, head, 1, Batch::of(1));
+    delegate(&mut world, ids[0]);
+    let mut world = world.crash(0);
+    assert_eq!(ahead(&mut world, head, 1, Batch { in_order: true, ..Batch::of(1) }).1, [""; 0]);
+    assert_eq!(ahead(&mut world, head, 1, Batch::of(1)).1, ["2"]);
+}
+
+#[test]
 fn c7_a_disconnect_counts_only_against_the_head() {
     let (mut world, head) = with_head(World::new());
     ahead(&mut world, head, 2, Batch::of(1));
