@@ -6,7 +6,7 @@ use std::time::Duration;
 use handfast_checker::history::{EventKind, Fact};
 use handfast_coordinator as coordinator;
 use handfast_protocol::marker::absence_row;
-use handfast_protocol::{CallFailed, Outcome};
+use handfast_protocol::{CallFailed, GlobalId, Heuristic, Outcome};
 use handfast_state_machine::{Event, Request, Response};
 
 use super::{OPERATOR, World};
@@ -19,18 +19,18 @@ const STEPS_MAX: usize = 300;
 /// Plays the run of this seed. Returns the number of the operator's decisions, or the first violation.
 pub fn play(seed: u64) -> Result<usize, Violation> {
     let mut world = World::new(seed);
-    let (repairs, mut decisions) = (world.draw(3) > 0, 0);
+    let (repairs, mut decided) = (world.draw(3) > 0, Vec::new());
     for _ in 0..MIGRATIONS {
         for _ in 0..world.draw(STEPS_MAX) {
             if world.draw(40) == 0 { world.fault(true)? } else { world.step()? }
         }
-        decisions += world.decide_dropped();
+        decided.extend(world.decide_dropped());
         world.migrate(repairs);
     }
     (0..world.applications.len()).for_each(|application| world.die(application));
     for _ in 0..20 {
         world.pause_applications()?;
-        decisions += world.decide_dropped();
+        decided.extend(world.decide_dropped());
     }
     if let Err(Violation { property, fact }) = world.finish() {
         let resources = world.operate(Request::Coordinator(coordinator::Request::ListResources));
@@ -43,7 +43,11 @@ pub fn play(seed: u64) -> Result<usize, Violation> {
     let unread = world.attempts.iter().filter(|(_, attempt)| attempt.has_absence_row);
     let forgotten: Vec<String> = unread.map(|(id, _)| absence_row(*id).to_string()).collect();
     forgotten.into_iter().for_each(|transaction| world.note("server", Fact::EarlyForgotten { transaction }));
-    world.judge().map(|_| decisions)
+    // A forced decision may be reported as a hazard, which claims neither outcome (P16).
+    for (_, attempt) in world.attempts.iter_mut().filter(|(id, _)| decided.contains(id)) {
+        attempt.told.take_if(|told| *told == coordinator::KnownOutcome::Heuristic(Heuristic::Hazard));
+    }
+    world.judge().map(|_| decided.len())
 }
 
 impl World {
@@ -92,7 +96,7 @@ impl World {
         views
     }
 
-    fn decide_dropped(&mut self) -> usize {
+    fn decide_dropped(&mut self) -> Vec<GlobalId> {
         let mut views = self.in_doubt();
         // A decision that meets the next drop is recorded as heuristic (P16).
         for view in views.iter().filter(|view| view.state == coordinator::TransactionState::Forced) {
@@ -109,6 +113,6 @@ impl World {
             self.server.send_request(self.now, OPERATOR, Request::Coordinator(resolve));
         }
         self.collect();
-        views.len()
+        views.iter().map(|view| view.id).collect()
     }
 }
