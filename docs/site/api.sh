@@ -59,7 +59,7 @@ api_dotnet() {
     sed -i -E 's|<xref href="([[:alnum:]]+\.)*([[:alnum:]]+)[^>]*></xref>|<code>\2</code>|g' pages/*.md
     cp pages/Handfast.md pages/index.md
     cp "$checkout/docs/site/site.css" pages
-    sed 's/^site_name.*/site_name = "Handfast for .NET"/; /^theme.features/d' \
+    sed 's/^site_name.*/site_name = "Handfast for .NET"/; /^theme.features/,/^]/d' \
         "$checkout/docs/site/zensical.toml" >site.toml
     zensical build --config-file site.toml
     mv html "$output"
