@@ -31,7 +31,7 @@ impl FromStr for HostName {
     type Err = NotAHostName;
 
     fn from_str(text: &str) -> Result<HostName, NotAHostName> {
-        let name = text.strip_suffix('.').unwrap_or(text);
+        let name = text.trim_end_matches('.');
         let fits = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.');
         if name.is_empty() || !name.bytes().all(fits) {
             return Err(NotAHostName);
@@ -150,6 +150,7 @@ mod tests {
         let read = |text: &str| text.parse::<PublicAddress>().map(|address| (address.host, address.port));
         assert_eq!(read("Queue.example.org"), Ok(("queue.example.org".to_owned(), None)));
         assert_eq!(read("queue.example.org:443"), Ok(("queue.example.org".to_owned(), Some(443))));
+        assert_eq!(read("queue..:443"), Ok(("queue".to_owned(), Some(443))));
         assert_eq!(read("[2001:db8::7]:1801"), Ok(("2001:db8::7".to_owned(), Some(1801))));
         for text in ["", "https://queue.example.org", "queue.example.org:", "queue.example.org:99999", "a b", "u@h"] {
             assert_eq!(read(text), Err(NotAHostName), "{text}");
