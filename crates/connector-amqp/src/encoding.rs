@@ -145,6 +145,9 @@ fn check_content(code: u8, bytes: &mut &[u8], depth: usize) -> Result<(), Malfor
     if count > content.len() {
         return Err(Malformed::new("a value has more elements than bytes"));
     }
+    if matches!(code, MAP_8 | MAP_32) && count % 2 == 1 {
+        return Err(Malformed::new("a map has a key without a value"));
+    }
     // The elements of an array share one format code.
     let shared = if code >= 0xe0 && !content.is_empty() { Some(take(&mut content, 1)?[0]) } else { None };
     for _ in 0..count {
@@ -215,5 +218,6 @@ mod tests {
         for bytes in wrong {
             assert!(decode::<Value>(bytes).is_err(), "{bytes:x?}");
         }
+        assert!(decode::<Value>(&[MAP_8, 2, 1, NULL]).unwrap_err().0.contains("without a value"));
     }
 }
