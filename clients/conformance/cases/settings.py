@@ -1,8 +1,10 @@
 from __future__ import annotations
 
+import contextlib
+import time
 from pathlib import Path
 
-from driver import Driver, Failed, fails
+from driver import Driver, Failed, Handle, fails
 from private_servers import SecureHandfast, free_port
 from proxy import ANY, Proxy
 from stored import Queue
@@ -38,11 +40,16 @@ def test_a_reconnect_does_not_trust_another_server(
             with fails("refused", "unreachable", text="certificate|sha256"):
                 tx.call("ask_again")
             gate.to = secure.port
-            try:
-                outcome = tx.call("ask_again")
-            except Failed:  # It has joined an attempt to connect that began before the switch.
-                outcome = tx.call("ask_again")
-            assert outcome["state"] == ("committed" if granted.texts() else "rolled-back")
+            assert state_after_reconnect(tx) == ("committed" if granted.texts() else "rolled-back")
+
+
+def state_after_reconnect(tx: Handle) -> object:
+    """A call can join an attempt to connect that still went to the other server."""
+    for _ in range(50):
+        with contextlib.suppress(Failed):
+            return tx.call("ask_again")["state"]
+        time.sleep(0.1)
+    return tx.call("ask_again")["state"]
 
 
 def test_the_key_comes_from_a_file_that_others_cannot_write(
