@@ -1,6 +1,5 @@
 from __future__ import annotations
 
-import contextlib
 import time
 from pathlib import Path
 
@@ -45,9 +44,12 @@ def test_a_reconnect_does_not_trust_another_server(
 
 def state_after_reconnect(tx: Handle) -> object:
     """A call can join an attempt to connect that still went to the other server."""
-    for _ in range(50):
-        with contextlib.suppress(Failed):
+    for attempt in range(50):
+        try:
             return tx.call("ask_again")["state"]
+        except Failed as error:
+            if attempt > 0 and "sha256" not in str(error):
+                raise
         time.sleep(0.1)
     return tx.call("ask_again")["state"]
 
