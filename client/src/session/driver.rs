@@ -52,10 +52,12 @@ pub async fn run(mut servers: Servers, shared: Arc<Shared>, mut orders: mpsc::Re
     }
 }
 
-/// Tells everyone who waited for this attempt how it ended.
+/// Tells everyone who waited for this attempt how it ended. All orders are taken before the first caller is woken, so
+/// that its retry waits for the next attempt.
 fn refuse_waiting(first: Order, orders: &mut mpsc::Receiver<Order>, error: &RequestError) {
-    first.fail(error);
-    while let Ok(order) = orders.try_recv() {
+    let mut waiting = vec![first];
+    waiting.extend(std::iter::from_fn(|| orders.try_recv().ok()));
+    for order in waiting {
         order.fail(error);
     }
 }
@@ -75,5 +77,42 @@ impl Order {
             Order::Connection { reply } => drop(reply.send(Err(error.clone()))),
             Order::Tell { .. } => {}
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::{Context, Wake, Waker};
+
+    use futures_util::FutureExt;
+    use tokio::sync::oneshot;
+
+    use super::*;
+    use crate::error::Cause;
+
+    /// A caller whose thread sends its retry as soon as it is woken.
+    struct Retrying(mpsc::Sender<Order>);
+
+    impl Wake for Retrying {
+        fn wake(self: Arc<Self>) {
+            self.0.try_send(Order::Connection { reply: oneshot::channel().0 }).unwrap();
+        }
+    }
+
+    #[test]
+    fn a_retry_does_not_get_the_error_of_the_attempt_before_it() {
+        let (sender, mut orders) = mpsc::channel(4);
+        let waker = Waker::from(Arc::new(Retrying(sender.clone())));
+        let mut answers = Vec::new();
+        for _ in 0..2 {
+            let (reply, mut answer) = oneshot::channel();
+            sender.try_send(Order::Connection { reply }).unwrap();
+            assert!(answer.poll_unpin(&mut Context::from_waker(&waker)).is_pending());
+            answers.push(answer);
+        }
+        let error = RequestError::Unreachable { server: "test".into(), cause: Cause::TimedOut };
+        refuse_waiting(orders.try_recv().unwrap(), &mut orders, &error);
+        assert!(answers.iter_mut().all(|answer| matches!(answer.try_recv(), Ok(Err(_)))));
+        assert_eq!(orders.len(), 2, "the retries wait for the next attempt");
     }
 }

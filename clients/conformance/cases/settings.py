@@ -1,9 +1,8 @@
 from __future__ import annotations
 
-import time
 from pathlib import Path
 
-from driver import Driver, Failed, Handle, fails
+from driver import Driver, Failed, fails
 from private_servers import SecureHandfast, free_port
 from proxy import ANY, Proxy
 from stored import Queue
@@ -39,19 +38,11 @@ def test_a_reconnect_does_not_trust_another_server(
             with fails("refused", "unreachable", text="certificate|sha256"):
                 tx.call("ask_again")
             gate.to = secure.port
-            assert state_after_reconnect(tx) == ("committed" if granted.texts() else "rolled-back")
-
-
-def state_after_reconnect(tx: Handle) -> object:
-    """A call can join an attempt to connect that still went to the other server."""
-    for attempt in range(50):
-        try:
-            return tx.call("ask_again")["state"]
-        except Failed as error:
-            if attempt > 0 and "sha256" not in str(error):
-                raise
-        time.sleep(0.1)
-    return tx.call("ask_again")["state"]
+            try:
+                outcome = tx.call("ask_again")
+            except Failed:  # It has joined an attempt to connect that began before the switch.
+                outcome = tx.call("ask_again")
+            assert outcome["state"] == ("committed" if granted.texts() else "rolled-back")
 
 
 def test_the_key_comes_from_a_file_that_others_cannot_write(
