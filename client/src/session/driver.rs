@@ -32,9 +32,7 @@ pub async fn run(mut servers: Servers, shared: Arc<Shared>, mut orders: mpsc::Re
                 pause = RECONNECT_PAUSE_MIN;
                 shared.is_cluster.store(servers.is_cluster(), Ordering::Relaxed);
                 shared.generation.store(generation, Ordering::Release);
-                let served = link.serve(order, &mut orders, &shared).await;
-                shared.generation.store(0, Ordering::Release);
-                match served {
+                match link.serve(order, &mut orders, &shared).await {
                     Served::Finished => return,
                     Served::Lost => servers.note_loss(),
                 }

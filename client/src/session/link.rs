@@ -3,6 +3,7 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::path::PathBuf;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
@@ -256,6 +257,8 @@ impl Link {
     /// that was not sent fails as Unreachable.
     fn lose(self, cause: Cause, shared: &Shared) -> Served {
         tracing::debug!(server = %shared.server, %cause, open = self.open.len(), "connection lost");
+        // A caller may ask whether its lease is held as soon as it is woken.
+        shared.generation.store(0, Ordering::Release);
         let server = &shared.server;
         let lost = RequestError::Lost { server: Arc::clone(server), cause: cause.clone() };
         for reply in self.open.into_values() {
@@ -339,20 +342,16 @@ const _: () = assert!(SEND_BYTES_MAX > MESSAGE_BYTES_MAX);
 
 #[cfg(test)]
 mod tests {
+    use std::sync::OnceLock;
     use std::sync::atomic::AtomicUsize;
+    use std::task::{Context, Wake};
 
-    use futures_util::stream;
+    use futures_util::{FutureExt, stream};
 
     use super::*;
 
-    #[tokio::test]
-    async fn a_flood_of_requests_delays_neither_responses_nor_keepalives() {
-        let tell = || Order::Tell { ask: Ask::Begin(v1::Begin::default()) };
-        let (flood, mut orders) = mpsc::channel(2 * FRAMES_PER_MESSAGE_MAX);
-        (0..2 * FRAMES_PER_MESSAGE_MAX).for_each(|_| flood.try_send(tell()).unwrap());
-        let shared = Shared { exclusive_readers: AtomicUsize::new(1), ..Shared::new("test") };
-        let (outbound, mut sent) = mpsc::channel(8);
-        let link = Link {
+    fn ending_link(outbound: mpsc::Sender<v1::ClientFrames>) -> Link {
+        Link {
             outbound,
             // The connection ends as soon as the client reads from it.
             inbound: Box::pin(stream::empty()),
@@ -370,7 +369,33 @@ mod tests {
             open: HashMap::new(),
             next_id: 2,
             keep_alive: tokio::time::interval(Duration::from_secs(3600)),
-        };
+        }
+    }
+
+    #[tokio::test]
+    async fn a_caller_that_is_told_of_the_loss_finds_no_connection() {
+        struct Caller(Shared, OnceLock<u64>);
+        impl Wake for Caller {
+            fn wake(self: Arc<Self>) {
+                self.1.set(self.0.generation.load(Ordering::Acquire)).unwrap();
+            }
+        }
+        let caller = Arc::new(Caller(Shared { generation: 1.into(), ..Shared::new("test") }, OnceLock::new()));
+        let (reply, mut answer) = tokio::sync::oneshot::channel();
+        assert!(answer.poll_unpin(&mut Context::from_waker(&Arc::clone(&caller).into())).is_pending());
+        let link = Link { open: [(2, reply)].into(), ..ending_link(mpsc::channel(1).0) };
+        link.lose(Cause::Ended, &caller.0);
+        assert_eq!(caller.1.get(), Some(&0));
+    }
+
+    #[tokio::test]
+    async fn a_flood_of_requests_delays_neither_responses_nor_keepalives() {
+        let tell = || Order::Tell { ask: Ask::Begin(v1::Begin::default()) };
+        let (flood, mut orders) = mpsc::channel(2 * FRAMES_PER_MESSAGE_MAX);
+        (0..2 * FRAMES_PER_MESSAGE_MAX).for_each(|_| flood.try_send(tell()).unwrap());
+        let shared = Shared { exclusive_readers: AtomicUsize::new(1), ..Shared::new("test") };
+        let (outbound, mut sent) = mpsc::channel(8);
+        let link = ending_link(outbound);
         // A sign of life is due.
         tokio::time::sleep(Duration::from_millis(5)).await;
         assert_eq!(link.serve(tell(), &mut orders, &shared).await, Served::Lost);
