@@ -69,13 +69,14 @@ class Trust:
             self._context = None
 
 
-def _store_version() -> list[tuple[int, int, int]]:
+def _store_version() -> list[tuple[int, ...]]:
     """Changes with the file and the directory of the system's CAs, which are too slow to load for each connection."""
     paths, versions = ssl.get_default_verify_paths(), []
     for path in filter(None, (paths.cafile, paths.capath)):
         with contextlib.suppress(OSError):
             status = os.stat(path)
-            versions.append((status.st_ino, status.st_size, status.st_ctime_ns))
+            # On Windows, st_ctime is the time of creation.
+            versions.append((status.st_ino, status.st_size, status.st_ctime_ns, status.st_mtime_ns))
     return versions
 
 
