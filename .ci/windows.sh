@@ -94,6 +94,7 @@ seq 100 | exe send orders --lines
 exe receive orders --count 101 >received
 diff expected received
 exe status | grep 'all is well'
+fails 'has collected no summaries' machine reports
 (key='' && fails HANDFAST_KEY queue list)
 
 exe keypair create shop
@@ -108,7 +109,7 @@ exe backup --archive archives --keep 1
 "$HANDFAST_PROGRAM" restore --archive archives/*.tar --data restored
 
 exe --help | grep '^  serve '
-for command in bench crash-test demo 'machine reports' man-pages 'member recover' restore serve trigger; do
+for command in bench crash-test demo man-pages 'member recover' restore serve trigger; do
     # A command may have two words.
     # shellcheck disable=SC2086
     fails "\`handfast $command\` needs Linux" $command

@@ -1,8 +1,8 @@
 //! `handfast machine reports` and `handfast machine forget`: the summaries that machines report to this server.
 
+use handfast_alerts::reports::latest;
 use handfast_client::Handfast;
 use handfast_json::{MachineForgotten, MachineReport};
-use handfast_server::reports::latest;
 use serde_json::{Value, json};
 
 use super::output::{print_done, print_list};

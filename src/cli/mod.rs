@@ -81,7 +81,6 @@ mod crash_test;
 mod crash_test_plan;
 #[cfg(target_os = "linux")]
 mod demo;
-#[cfg(target_os = "linux")]
 mod machine_reports;
 #[cfg(target_os = "linux")]
 mod man_pages;

@@ -35,17 +35,3 @@ command!(member_recover, "member recover", fn run(OutputFormat) -> ());
 command!(restore, "restore", fn run(&Options) -> Ended);
 command!(serve, "serve", fn run(&Options) -> Ended);
 command!(trigger, "trigger", fn run(&Options) -> Ended);
-
-pub mod machine_reports {
-    use handfast_client::Handfast;
-
-    use super::*;
-
-    pub async fn list(_: &Handfast, _: OutputFormat) -> Result<Ended, CommandError> {
-        Err(CommandError::NeedsLinux { command: "machine reports" })
-    }
-
-    pub async fn forget(_: &Handfast, _: OutputFormat, _: &str) -> Result<Ended, CommandError> {
-        Err(CommandError::NeedsLinux { command: "machine forget" })
-    }
-}

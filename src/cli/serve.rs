@@ -5,11 +5,11 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use handfast_alerts::limits::REPORT_INTERVAL_SECONDS;
 use handfast_protocol::limits::BODY_BYTES_MAX;
 use handfast_protocol::{RemoteName, RemoteNameError, UserName};
 use handfast_protocol::{duration_text, parse_byte_count, parse_duration};
 use handfast_replica::ELECTION_TIMEOUTS;
-use handfast_server::limits::REPORT_INTERVAL_SECONDS;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use sd_notify::NotifyState;
 use tokio::runtime::Builder;

@@ -9,6 +9,7 @@ pub mod directory_alerts;
 pub mod format;
 pub mod limits;
 mod problems;
+pub mod reports;
 
 pub use alerts::{
     Alert, LISTED_OF_KIND, LOCKED_FOR, Observed, REFUSED_WITHIN, Remedy, Urgency, alerts, describe_stall,

@@ -1,11 +1,11 @@
 //! Makes the summaries of `serve --report-to` from what the overview shows to an administrator.
 
+use handfast_alerts::limits::SUMMARY_ITEMS_MAX;
 use handfast_alerts::{Alert, alerts};
 use handfast_json::{MachineSummary, SummaryAlert, SummaryQueue};
 use handfast_protocol::QueueName;
 use handfast_queue::leader::{QueueOrder, QueueSearch, QueueView};
 use handfast_server::Principal;
-use handfast_server::limits::SUMMARY_ITEMS_MAX;
 use handfast_server::reports::{INCOMING_QUEUE, Reporting};
 use tokio::time::{Instant, sleep_until};
 

@@ -384,36 +384,14 @@ pub const DOCUMENTS_AWAITED_FOR: Duration = Duration::from_secs(2);
 /// How often a machine looks for keys that it lacks, and for a change of its members' URLs.
 pub const MACHINE_CHECK_EVERY: Duration = Duration::from_secs(1);
 
-/// The time between two summaries of a machine.
-pub const REPORT_INTERVAL_SECONDS: std::ops::RangeInclusive<u64> = 1..=3_600;
-
-/// A machine is silent after this many intervals, so that a restart or one lost summary raises no alert.
-pub const SILENT_AFTER_INTERVALS: u64 = 4;
-
 /// How often the central server stores the summaries that have arrived.
 pub const COLLECT_EVERY: Duration = Duration::from_secs(1);
 
 /// A summary expires when the next one is due, but outlasts several rounds of collecting.
 pub const SUMMARY_LIFETIME_MIN: Duration = Duration::from_secs(5);
 
-/// Summaries in one receive or peek.
-pub const SUMMARIES_AT_ONCE: usize = 500;
-
-/// Attempts to read the list of summaries while they are being replaced.
-pub const SUMMARY_READS_MAX: u32 = 3;
-
 /// Machines whose summaries the central server keeps. The page reads all of them.
 pub const REPORTING_MACHINES_MAX: usize = 5_000;
-
-/// Alerts in a summary, and also queues.
-pub const SUMMARY_ITEMS_MAX: usize = 20;
-
-/// A name or title in a summary, and the text of an alert.
-pub const SUMMARY_NAME_BYTES_MAX: usize = 200;
-pub const SUMMARY_TEXT_BYTES_MAX: usize = 500;
-
-/// A summary within the limits above fits, even if JSON escapes each character.
-pub const SUMMARY_BYTES_MAX: usize = 48 << 10;
 
 /// How long the names of a database's enum columns are used before an error has them read again.
 pub const ENUM_COLUMNS_KEPT_FOR: Duration = Duration::from_secs(10);

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use handfast_alerts::limits::SUMMARIES_AT_ONCE;
 use handfast_client::{Handfast, QueueSettings, ReceiveOptions, Received, RefusalCode};
 use handfast_json::MachineSummary;
 use handfast_protocol::{QueueName, UserName};
@@ -13,7 +14,7 @@ use tokio::time::Instant;
 
 use super::latest::{self, ByMachine};
 use super::{INCOMING_QUEUE, LATEST_QUEUE, MachineCounts, ReportError, ownership, summary};
-use crate::limits::{COLLECT_EVERY, OUTAGE_LOGGED_EVERY, REPORTING_MACHINES_MAX, SUMMARIES_AT_ONCE};
+use crate::limits::{COLLECT_EVERY, OUTAGE_LOGGED_EVERY, REPORTING_MACHINES_MAX};
 use crate::mutex::lock;
 use crate::rpc::session::{OwnProcess, Sessions};
 use crate::wall_clock;

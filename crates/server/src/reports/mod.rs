@@ -7,24 +7,20 @@
 //! ```
 
 mod collecting;
-pub mod latest;
-mod ownership;
 mod sending;
-pub mod summary;
 
 use std::sync::Mutex;
 
 pub use handfast_alerts::LATEST_QUEUE;
+use handfast_alerts::reports::latest::MachineCounts;
+use handfast_alerts::reports::ownership;
+pub use handfast_alerts::reports::{INCOMING_QUEUE, latest, summary};
 use handfast_client::{NotCommitted, ReceiveError, RequestError, SendError};
 use handfast_protocol::Gauge;
 
 pub use self::collecting::collect;
 pub use self::sending::{ReportQueue, Reporting};
 use crate::mutex::lock;
-
-/// A server with `--report-to` consumes all messages of this queue. The name is fixed, so that a mistyped flag cannot
-/// mix summaries with an application's messages.
-pub const INCOMING_QUEUE: &str = handfast_queue::remote::SUMMARIES_QUEUE;
 
 #[derive(Debug, thiserror::Error)]
 enum ReportError {
@@ -40,14 +36,6 @@ enum ReportError {
     Json(#[from] serde_json::Error),
     #[error("{0}")]
     Refused(String),
-}
-
-#[derive(Debug, Clone, Copy, Default)]
-struct MachineCounts {
-    listed: usize,
-    silent: usize,
-    /// The other machines that are not silent, and have an urgent alert.
-    urgent: usize,
 }
 
 /// The results of the last rounds of sending and collecting.

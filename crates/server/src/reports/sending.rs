@@ -3,12 +3,13 @@
 use std::str::FromStr;
 use std::time::Duration;
 
+use handfast_alerts::limits::{REPORT_INTERVAL_SECONDS, SUMMARIES_AT_ONCE};
 use handfast_client::{Handfast, Message, Reach, ReceiveOptions, SendOptions};
 use handfast_json::MachineSummary;
 use handfast_protocol::{QueueName, Selector};
 
 use super::{INCOMING_QUEUE, ReportError, ReportStatus, summary};
-use crate::limits::{REPORT_INTERVAL_SECONDS, SUMMARIES_AT_ONCE, SUMMARY_LIFETIME_MIN};
+use crate::limits::SUMMARY_LIFETIME_MIN;
 use crate::mutex::lock;
 
 /// The destination of summaries: `handfast-reports@MACHINE`, or `handfast-reports` at the central server itself.

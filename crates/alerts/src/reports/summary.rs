@@ -16,7 +16,7 @@ pub fn parse(body: &[u8]) -> Option<MachineSummary> {
 }
 
 /// Shortens the lists and texts so that the summary fits into [`SUMMARY_BYTES_MAX`], and drops an unsafe link.
-pub(super) fn limited(mut summary: MachineSummary) -> MachineSummary {
+pub fn limited(mut summary: MachineSummary) -> MachineSummary {
     let (shortest, longest) = REPORT_INTERVAL_SECONDS.into_inner();
     summary.interval_seconds = summary.interval_seconds.clamp(shortest, longest);
     summary.console_url = summary.console_url.as_deref().and_then(web_origin);

@@ -5,7 +5,7 @@ use handfast_client::{Handfast, RefusalCode, Refused, RequestError};
 const ADMINISTRATORS: &str = "administrators";
 
 /// Fails if the queue exists and its owner is no administrator.
-pub(super) async fn check(client: &Handfast, queue: &str) -> Result<(), RequestError> {
+pub async fn check(client: &Handfast, queue: &str) -> Result<(), RequestError> {
     let rights = match client.rights(Some(queue)).await {
         Err(error) if error.code() == Some(RefusalCode::QueueNotFound) => return Ok(()),
         rights => rights?,

@@ -8,10 +8,11 @@ use futures_util::future::try_join_all;
 use handfast_client::{Handfast, Message, PeekOptions, PeekedMessage, RefusalCode, Refused, RequestError};
 use handfast_json::{MachineReport, MachineSummary};
 use handfast_protocol::Timestamp;
+use handfast_wire::wall_clock;
 
-use super::{INCOMING_QUEUE, LATEST_QUEUE, MachineCounts, ownership, summary};
+use super::{INCOMING_QUEUE, ownership, summary};
+use crate::LATEST_QUEUE;
 use crate::limits::{SILENT_AFTER_INTERVALS, SUMMARIES_AT_ONCE, SUMMARY_BYTES_MAX, SUMMARY_READS_MAX};
-use crate::wall_clock;
 
 /// Lets the server count the silent machines without reading their summaries.
 const SILENT_AFTER_HEADER: &str = "silent-after-seconds";
@@ -19,9 +20,17 @@ const SILENT_AFTER_HEADER: &str = "silent-after-seconds";
 /// Present if the summary has an urgent alert.
 const URGENT_HEADER: &str = "urgent";
 
-pub(super) type ByMachine = BTreeMap<String, PeekedMessage>;
+pub type ByMachine = BTreeMap<String, PeekedMessage>;
 
-pub(super) fn message(machine: &str, summary: &MachineSummary) -> Result<Message, serde_json::Error> {
+#[derive(Debug, Clone, Copy, Default)]
+pub struct MachineCounts {
+    pub listed: usize,
+    pub silent: usize,
+    /// The other machines that are not silent, and have an urgent alert.
+    pub urgent: usize,
+}
+
+pub fn message(machine: &str, summary: &MachineSummary) -> Result<Message, serde_json::Error> {
     let seconds = summary.interval_seconds * SILENT_AFTER_INTERVALS;
     let message = Message::json(summary)?.label(machine).header(SILENT_AFTER_HEADER, seconds.to_string());
     Ok(if summary.alerts.iter().any(|alert| alert.urgent) { message.header(URGENT_HEADER, "true") } else { message })
@@ -34,7 +43,7 @@ fn is_silent(stored: &PeekedMessage, now: Timestamp) -> bool {
 }
 
 /// The summary of `own`, this server, does not count as urgent, because it would keep the resulting alert alive.
-pub(super) fn count(stored: &ByMachine, own: &str, now: Timestamp) -> MachineCounts {
+pub fn count(stored: &ByMachine, own: &str, now: Timestamp) -> MachineCounts {
     let others = stored.iter().filter(|(machine, stored)| *machine != own && !is_silent(stored, now));
     MachineCounts {
         listed: stored.len(),
@@ -44,7 +53,7 @@ pub(super) fn count(stored: &ByMachine, own: &str, now: Timestamp) -> MachineCou
 }
 
 /// Includes locked messages, so that a machine stays listed while its summary is being replaced.
-pub(super) async fn peek_all(client: &Handfast, body_bytes: u32) -> Result<ByMachine, RequestError> {
+pub async fn peek_all(client: &Handfast, body_bytes: u32) -> Result<ByMachine, RequestError> {
     let mut options = PeekOptions::new().held(true).limit(SUMMARIES_AT_ONCE as u32).body_bytes(body_bytes);
     let mut all = ByMachine::new();
     loop {
