@@ -22,6 +22,9 @@ pub struct IssuerSettings {
     pub groups_claim: Option<String>,
     /// The certificates of a private CA, in PEM.
     pub ca: Option<String>,
+    /// Whether a token whose `sub` is its `client_id` has that subject, which a person can have too, instead of
+    /// `client_id:ID`. With `None`, an issuer keeps its value, and a new one gets `false`.
+    pub bare_client_ids: Option<bool>,
 }
 
 impl IssuerSettings {
@@ -31,8 +34,9 @@ impl IssuerSettings {
 
     #[doc(hidden)]
     pub fn into_change(self, name: &str) -> Change {
-        let IssuerSettings { url, audience, console_client, groups_claim, ca } = self;
-        Change::SetIssuer(v1::Issuer { name: name.to_owned(), url, audience, console_client, groups_claim, ca })
+        let IssuerSettings { url, audience, console_client, groups_claim, ca, bare_client_ids } = self;
+        let change = if bare_client_ids.is_some() { Change::SetIssuerWithClientIds } else { Change::SetIssuer };
+        change(v1::Issuer { name: name.to_owned(), url, audience, console_client, groups_claim, ca, bare_client_ids })
     }
 }
 
@@ -71,7 +75,8 @@ pub struct GroupMapping {
 
 impl From<v1::IssuerStatus> for IssuerView {
     fn from(v1::IssuerStatus { issuer, accounts, groups, keys, problem }: v1::IssuerStatus) -> IssuerView {
-        let v1::Issuer { name, url, audience, console_client, groups_claim, ca } = issuer.unwrap_or_default();
+        let v1::Issuer { name, url, audience, console_client, groups_claim, ca, bare_client_ids } =
+            issuer.unwrap_or_default();
         let account = |v1::IssuerAccount { subject, user, automatic, groups }| AccountView {
             subject,
             user,
@@ -80,7 +85,7 @@ impl From<v1::IssuerStatus> for IssuerView {
         };
         IssuerView {
             name,
-            settings: IssuerSettings { url, audience, console_client, groups_claim, ca },
+            settings: IssuerSettings { url, audience, console_client, groups_claim, ca, bare_client_ids },
             accounts: accounts.into_iter().map(account).collect(),
             groups: groups.into_iter().map(|v1::IssuerGroup { value, group }| GroupMapping { value, group }).collect(),
             keys,
@@ -132,7 +137,8 @@ impl Handfast {
     async fn change_issuer(&self, change: Change) -> Result<(), RequestError> {
         self.change_access(change).await.map_err(|error| match error {
             RequestError::Refused(refused) if refused.text == Malformed::Missing("change").to_string() => {
-                let text = "this server is too old for OpenID Connect; upgrade the server".to_owned();
+                let text =
+                    "this server is too old for OpenID Connect, or for an option of the issuer; upgrade it".to_owned();
                 RequestError::Refused(Refused { text, ..refused })
             }
             error => error,

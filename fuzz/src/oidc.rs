@@ -3,10 +3,10 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use handfast_access::{Issuer, IssuerSettings};
+use handfast_access::{CLIENT_PREFIX, Issuer, IssuerSettings};
 use handfast_protocol::{Timestamp, UserId};
 use handfast_server::auth::oidc::key_set::KeySet;
-use handfast_server::auth::oidc::token::{CLIENT_PREFIX, Claims, Token};
+use handfast_server::auth::oidc::token::{Claims, Token};
 use handfast_server::auth::oidc::{Login, Metadata};
 use serde_json::{Value, json};
 

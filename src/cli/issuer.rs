@@ -44,6 +44,10 @@ enum Action {
         /// PEM file with the provider's private CA; the server stores its content
         #[arg(long, value_name = "FILE", value_parser = read_ca)]
         ca: Option<String>,
+        /// Whether a client whose ID is in `sub` has that subject, which a person can have too, instead of
+        /// `client_id:ID`; without this option, an issuer keeps its value, and a new one gets `false`
+        #[arg(long, value_name = "BOOL")]
+        bare_client_ids: Option<bool>,
     },
     /// Remove an issuer with its subjects and mappings, and close their sessions
     Remove {
@@ -99,9 +103,10 @@ impl Args {
             print_done(output, &IssuerChanged { issuer, action }, &format!("issuer {issuer} {action}"))
         };
         match self.action {
-            Action::Add { name, url, audience, console_client, groups_claim, ca } => {
+            Action::Add { name, url, audience, console_client, groups_claim, ca, bare_client_ids } => {
                 let mut settings = IssuerSettings::new(url, audience);
                 (settings.console_client, settings.groups_claim, settings.ca) = (console_client, groups_claim, ca);
+                settings.bare_client_ids = bare_client_ids;
                 handfast.add_issuer(&name, settings).await?;
                 done(&name, "added")?;
             }
@@ -131,6 +136,7 @@ fn describe(IssuerView { settings, accounts, groups, keys, problem, .. }: Issuer
     lines.extend(settings.console_client.map(|client| ("console client", client)));
     lines.extend(settings.groups_claim.map(|claim| ("groups claim", claim)));
     lines.extend(settings.ca.map(|_| ("ca", "private".to_owned())));
+    lines.extend(settings.bare_client_ids.map(|are_bare| ("bare client ids", are_bare.to_string())));
     lines.push(("signing keys", keys.to_string()));
     lines.extend(problem.map(|problem| ("problem", problem)));
     lines.extend(groups.iter().map(|mapping| ("group", format!("{} for the value {}", mapping.group, mapping.value))));

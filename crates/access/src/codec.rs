@@ -155,7 +155,7 @@ pub fn encode_command(command: &Command, into: &mut Vec<u8>) {
             CommandForm::GrantForeign { on: on.0, to: to.as_str().to_owned(), give: give.0, take: take.0 }
         }
     };
-    append(&form, into);
+    append(VERSION, &form, into);
 }
 
 /// Reads what [`encode_command`] wrote.
@@ -265,22 +265,30 @@ pub(crate) fn decode_digests(bytes: &[u8]) -> Result<Vec<[u8; 32]>, Unreadable> 
     read(bytes)
 }
 
-fn append<T: Serialize>(form: &T, into: &mut Vec<u8>) {
-    into.push(VERSION);
+fn append<T: Serialize>(version: u8, form: &T, into: &mut Vec<u8>) {
+    into.push(version);
     bincode::serde::encode_into_std_write(form, into, bincode::config::standard())
         .expect("writing plain records to memory does not fail");
 }
 
 fn write<T: Serialize>(form: &T) -> Bytes {
+    write_version(VERSION, form)
+}
+
+fn write_version<T: Serialize>(version: u8, form: &T) -> Bytes {
     let mut bytes = Vec::new();
-    append(form, &mut bytes);
+    append(version, form, &mut bytes);
     bytes.into()
 }
 
 fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Unreadable> {
+    read_version(VERSION, bytes)
+}
+
+fn read_version<T: DeserializeOwned>(newest: u8, bytes: &[u8]) -> Result<T, Unreadable> {
     let Some((&version, rest)) = bytes.split_first() else { return Err(Unreadable("it is empty".to_owned())) };
-    if version != VERSION {
-        return Err(Unreadable(format!("its format version is {version}; this binary supports up to {VERSION}")));
+    if version != newest {
+        return Err(Unreadable(format!("its format version is {version}; this binary supports up to {newest}")));
     }
     let read = bincode::serde::decode_from_slice(rest, bincode::config::standard().with_limit::<RECORD_BYTES_MAX>());
     let (form, length): (T, usize) = read.map_err(|error| Unreadable(error.to_string()))?;

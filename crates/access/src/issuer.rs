@@ -5,6 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use handfast_protocol::{Timestamp, UserId, UserName};
 
+/// Begins the subject and the name of a client, and of nobody else (S45).
+pub const CLIENT_PREFIX: &str = "client_id:";
+
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct IssuerSettings {
     /// The exact value of the claim `iss`.
@@ -14,6 +17,9 @@ pub struct IssuerSettings {
     pub groups_claim: Option<String>,
     /// Certificates in PEM, which replace the system's CAs.
     pub ca: Option<String>,
+    /// A change without it keeps the value. Issuers from before feature level 30 have none, so read it with
+    /// [`Issuer::has_bare_client_ids`].
+    pub bare_client_ids: Option<bool>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -26,6 +32,16 @@ pub struct Issuer {
 }
 
 impl Issuer {
+    /// Whether a client whose ID is in `sub` has that subject, which a person can have too (S45). Before the setting
+    /// existed, any binding with the prefix turned that off.
+    pub fn has_bare_client_ids(&self) -> bool {
+        self.settings.bare_client_ids.unwrap_or_else(|| {
+            let clients = self.accounts.range(CLIENT_PREFIX.to_owned()..);
+            let mut clients = clients.take_while(|(subject, _)| subject.starts_with(CLIENT_PREFIX));
+            !clients.any(|(_, account)| matches!(account, Account::Bound(_)))
+        })
+    }
+
     /// Returns the groups to which a value of the groups claim is mapped.
     pub fn groups_of(&self, value: &str) -> impl Iterator<Item = UserId> {
         let all = (value.to_owned(), UserId(0))..=(value.to_owned(), UserId(u32::MAX));

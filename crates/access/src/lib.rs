@@ -16,7 +16,7 @@ mod state;
 
 pub use codec::{Unreadable, decode_command, encode_command};
 pub use command::{Command, Done, Refused};
-pub use issuer::{Account, Grantee, GroupsClaim, Identity, Issuer, IssuerChange, IssuerSettings};
+pub use issuer::{Account, CLIENT_PREFIX, Grantee, GroupsClaim, Identity, Issuer, IssuerChange, IssuerSettings};
 pub use record::{Grant, Key, KeyHash, Kind, Member, NewKey, On, SigningKey};
 pub use request::{KeyView, MemberView, Request, Response, RightsView, SigningKeyView};
 pub use state::State;

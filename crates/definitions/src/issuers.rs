@@ -8,7 +8,7 @@ use crate::difference::{Comparison, changed, differing, step};
 use crate::plan::Step;
 use crate::request::Request;
 
-/// Returns the settings under their keys in a file.
+/// Returns the settings that are texts, under their keys in a file.
 pub(crate) fn by_key(settings: &IssuerSettings) -> [(&'static str, Option<&str>); 5] {
     [
         ("url", Some(settings.url.as_str())),
@@ -23,9 +23,11 @@ impl Comparison<'_> {
     pub fn issuers(&self, steps: &mut Vec<Step>) {
         for (name, wanted) in &self.file.issuers {
             let before = self.server.issuers.get(name).cloned().unwrap_or_default();
-            if before.settings != wanted.settings {
+            let mut after = wanted.settings.clone();
+            after.bare_client_ids = after.bare_client_ids.or(before.settings.bare_client_ids);
+            if before.settings != after {
                 let request = Request::Issuer(name.clone(), wanted.settings.clone());
-                steps.push(step(AuditAction::IssuerAdd, name, describe(&before.settings, &wanted.settings), request));
+                steps.push(step(AuditAction::IssuerAdd, name, describe(&before.settings, &after), request));
             }
             let detail = |what: &str, text: &str, is_new: bool| {
                 format!("issuer: {name}; {}", if is_new { changed(what, "", text) } else { changed(what, text, "") })
@@ -51,5 +53,7 @@ fn describe(before: &IssuerSettings, after: &IssuerSettings) -> String {
         "ca" => "ca: changed".to_owned(),
         _ => changed(key, old.unwrap_or_default(), new.unwrap_or_default()),
     });
+    let [old, new] = [before, after].map(|it| it.bare_client_ids.map(|bare| bare.to_string()).unwrap_or_default());
+    let parts = parts.chain((old != new).then(|| changed("bare-client-ids", &old, &new)));
     parts.collect::<Vec<_>>().join("; ")
 }

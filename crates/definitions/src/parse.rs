@@ -215,9 +215,13 @@ impl Definitions {
                 "console-client" => issuer.settings.console_client = Some(entry.text()?.into()),
                 "groups-claim" => issuer.settings.groups_claim = Some(entry.text()?.into()),
                 "ca" => issuer.settings.ca = Some(entry.text()?.into()),
+                "bare-client-ids" => issuer.settings.bare_client_ids = Some(entry.flag()?),
                 "users" => issuer.users = Some(self.read_mappings(entry, Referred::User)?),
                 "groups" => issuer.groups = Some(self.read_mappings(entry, Referred::Group)?),
-                _ => return Err(entry.unknown("url, audience, console-client, groups-claim, ca, users, groups")),
+                _ => {
+                    let known = "url, audience, console-client, groups-claim, ca, bare-client-ids, users, groups";
+                    return Err(entry.unknown(known));
+                }
             }
         }
         if item.key.is_empty() || issuer.settings.url.is_empty() || issuer.settings.audience.is_empty() {

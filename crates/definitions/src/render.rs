@@ -58,8 +58,9 @@ impl Display for Definitions {
 
 fn of_issuer(name: &str, Issuer { settings, users, groups }: &Issuer) -> Vec<String> {
     let mut lines = vec![format!("[issuers.{}]", key(&name))];
-    let settings = crate::issuers::by_key(settings).into_iter();
-    lines.extend(settings.filter_map(|(name, value)| Some(format!("{name} = {}", quoted(value?)))));
+    let texts = crate::issuers::by_key(settings).into_iter();
+    lines.extend(texts.filter_map(|(name, value)| Some(format!("{name} = {}", quoted(value?)))));
+    lines.extend(settings.bare_client_ids.map(|are_bare| format!("bare-client-ids = {are_bare}")));
     for (table, mappings) in [("users", users), ("groups", groups)] {
         let Some(mappings) = mappings else { continue };
         lines.extend(mappings.is_empty().then(|| format!("{table} = {{}}")));

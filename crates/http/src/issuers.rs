@@ -30,6 +30,9 @@ pub struct IssuerToAdd {
     groups_claim: Option<String>,
     /// The certificates of a private CA, in PEM.
     ca: Option<String>,
+    /// Whether a client whose ID is in `sub` has that subject, instead of `client_id:ID`. If absent, an issuer keeps
+    /// its value, and a new one gets `false`.
+    bare_client_ids: Option<bool>,
 }
 
 /// Lists the issuers with their accounts and mapped groups.
@@ -56,10 +59,11 @@ pub async fn add(
     body: Body,
 ) -> Result<Response, Problem> {
     const EXAMPLE: &str = r#"{"url": "https://id.example.org", "audience": "handfast"}"#;
-    let IssuerToAdd { url, audience, console_client, groups_claim, ca } =
+    let IssuerToAdd { url, audience, console_client, groups_claim, ca, bare_client_ids } =
         gateway.bodies.json(caller.user(), &headers, body, EXAMPLE).await?;
     let mut settings = IssuerSettings::new(url, audience);
     (settings.console_client, settings.groups_claim, settings.ca) = (console_client, groups_claim, ca);
+    settings.bare_client_ids = bare_client_ids;
     caller.client().await?.add_issuer(&issuer, settings).await?;
     Ok(Json(IssuerChanged { issuer: &issuer, action: "added" }).into_response())
 }

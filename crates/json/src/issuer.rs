@@ -12,6 +12,8 @@ pub struct IssuerRecord {
     console_client: Option<String>,
     groups_claim: Option<String>,
     ca: Option<String>,
+    /// Whether a client whose ID is in `sub` has that subject, instead of `client_id:ID`.
+    bare_client_ids: Option<bool>,
     /// The number of signing keys that the leader has.
     keys: u32,
     /// Why the leader's last attempt to fetch the keys has failed.
@@ -38,7 +40,7 @@ pub struct GroupMappingRecord {
 
 impl From<IssuerView> for IssuerRecord {
     fn from(IssuerView { name, settings, accounts, groups, keys, problem, .. }: IssuerView) -> IssuerRecord {
-        let IssuerSettings { url, audience, console_client, groups_claim, ca, .. } = settings;
+        let IssuerSettings { url, audience, console_client, groups_claim, ca, bare_client_ids, .. } = settings;
         let account = |AccountView { subject, user, is_automatic, groups, .. }| AccountRecord {
             subject,
             user,
@@ -47,7 +49,19 @@ impl From<IssuerView> for IssuerRecord {
         };
         let group = |GroupMapping { value, group, .. }| GroupMappingRecord { value, group };
         let (accounts, groups) = (accounts.into_iter().map(account).collect(), groups.into_iter().map(group).collect());
-        IssuerRecord { name, url, audience, console_client, groups_claim, ca, keys, problem, accounts, groups }
+        IssuerRecord {
+            name,
+            url,
+            audience,
+            console_client,
+            groups_claim,
+            ca,
+            bare_client_ids,
+            keys,
+            problem,
+            accounts,
+            groups,
+        }
     }
 }
 

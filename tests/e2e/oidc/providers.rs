@@ -1,8 +1,12 @@
 //! Access tokens and discovery documents in the shapes that particular providers document.
 
+use handfast_wire::v1;
+use handfast_wire::v1::reply::Answer;
+use handfast_wire::v1::request::Ask;
 use serde_json::{Value, json};
 
-use super::{DISCOVERY, Provider, ask};
+use super::{DISCOVERY, Provider, ask, bearer};
+use crate::harness::session::Session;
 use crate::harness::{Server, each, until};
 
 const LIST: &str = "GET /v1/queues";
@@ -13,8 +17,7 @@ fn s45_a_client_and_a_person_never_share_an_account_or_a_name() {
     let server = provider.server();
     let typed = |media_type: &str, claims: Value| provider.token_with(&json!({"typ": media_type}), &claims);
     let token = |claims: Value| typed("at+jwt", claims);
-    // A bare ID is a client's subject until the first client is bound with the prefix.
-    assert_eq!(ask(&server, &token(json!({"sub": "7", "client_id": "7"})), LIST).status, 200);
+    ask(&server, &token(json!({"sub": "7", "client_id": "7"})), LIST).refused(401);
     server.run_all(&["user oidc billing staff client_id:billing", "user oidc-group clerks staff clerk"]);
     for subject in [json!(null), json!("billing")] {
         assert_eq!(ask(&server, &token(json!({"sub": subject, "client_id": "billing"})), LIST).status, 200);
@@ -42,6 +45,36 @@ fn s45_a_client_and_a_person_never_share_an_account_or_a_name() {
     }
     let accounts = &server.run_line("issuer show staff --output json").json()["accounts"];
     assert_eq!(each(accounts, "user"), ["ann", "staff:8", "billing", "staff:client_id:mail"]);
+}
+
+#[test]
+fn s45_bare_client_ids_last_until_they_are_turned_off_and_their_sessions_end_then() {
+    let provider = Provider::start();
+    let mut server = provider.server();
+    let (client, person) = (provider.token(&json!({"client_id": "7"})), provider.token(&json!({"client_id": "shop"})));
+    let add = format!("issuer add staff {} --audience handfast", provider.url);
+    server.run_all(&[&format!("{add} --bare-client-ids true"), &add, "user oidc billing staff client_id:billing"]);
+    server.stop(rustix::process::Signal::TERM);
+    server.start_again();
+    let file = server.run_line("definitions export").ok().to_owned();
+    let apply = |setting: &str| {
+        let path = server.path("definitions.toml");
+        std::fs::write(&path, file.replace("bare-client-ids = true", setting)).unwrap();
+        server.run_line(&format!("definitions apply {}", path.display())).done();
+        server.run_line("issuer show staff --output json").json()["bare_client_ids"].clone()
+    };
+    assert_eq!(apply(""), true);
+    provider.runtime.block_on(async {
+        let mut of_client = Session::upgraded_with(server.address(), &bearer(&client)).await;
+        let mut of_person = Session::upgraded_with(server.address(), &bearer(&person)).await;
+        let begin = || Ask::Begin(v1::Begin::default());
+        assert!(matches!(of_client.request(begin()).await, Answer::Begun(_)));
+        assert_eq!(apply("bare-client-ids = false"), false);
+        of_client.closed().await;
+        assert!(matches!(of_person.request(begin()).await, Answer::Begun(_)));
+    });
+    server.run_all(&[&add, "user oidc billing staff client_id:billing --remove"]);
+    ask(&server, &client, LIST).refused(401);
 }
 
 #[test]

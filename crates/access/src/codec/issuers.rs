@@ -6,8 +6,11 @@ use bytes::Bytes;
 use handfast_protocol::{Timestamp, UserId};
 use serde::{Deserialize, Serialize};
 
-use super::{Unreadable, read, user_name, write};
+use super::{Unreadable, VERSION, read, read_version, user_name, write, write_version};
 use crate::issuer::{Account, Identity, Issuer, IssuerChange, IssuerSettings};
+
+/// The version of an issuer's record in which `bare_client_ids` follows the [`IssuerForm`].
+const WITH_CLIENT_IDS: u8 = 2;
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct SettingsForm {
@@ -25,6 +28,7 @@ pub(super) enum ChangeForm {
     Bind { subject: String, user: String, remove: bool },
     Map { value: String, group: String, remove: bool },
     LogIn { subject: String, name: String, values: BTreeSet<String>, issued: u64 },
+    SetWithClientIds { settings: SettingsForm, bare_client_ids: bool },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -40,21 +44,25 @@ enum AccountForm {
 }
 
 impl From<IssuerSettings> for SettingsForm {
-    fn from(IssuerSettings { url, audience, console_client, groups_claim, ca }: IssuerSettings) -> SettingsForm {
+    fn from(IssuerSettings { url, audience, console_client, groups_claim, ca, .. }: IssuerSettings) -> SettingsForm {
         SettingsForm { url, audience, console_client, groups_claim, ca }
     }
 }
 
-impl From<SettingsForm> for IssuerSettings {
-    fn from(SettingsForm { url, audience, console_client, groups_claim, ca }: SettingsForm) -> IssuerSettings {
-        IssuerSettings { url, audience, console_client, groups_claim, ca }
+impl SettingsForm {
+    fn into_settings(self, bare_client_ids: Option<bool>) -> IssuerSettings {
+        let SettingsForm { url, audience, console_client, groups_claim, ca } = self;
+        IssuerSettings { url, audience, console_client, groups_claim, ca, bare_client_ids }
     }
 }
 
 impl From<IssuerChange> for ChangeForm {
     fn from(change: IssuerChange) -> ChangeForm {
         match change {
-            IssuerChange::Set(settings) => ChangeForm::Set(settings.into()),
+            IssuerChange::Set(settings) => match settings.bare_client_ids {
+                None => ChangeForm::Set(settings.into()),
+                Some(bare_client_ids) => ChangeForm::SetWithClientIds { settings: settings.into(), bare_client_ids },
+            },
             IssuerChange::Remove => ChangeForm::Remove,
             IssuerChange::Bind { subject, user, remove } => {
                 ChangeForm::Bind { subject, user: user.to_string(), remove }
@@ -72,7 +80,10 @@ impl TryFrom<ChangeForm> for IssuerChange {
 
     fn try_from(form: ChangeForm) -> Result<IssuerChange, Unreadable> {
         Ok(match form {
-            ChangeForm::Set(settings) => IssuerChange::Set(settings.into()),
+            ChangeForm::Set(settings) => IssuerChange::Set(settings.into_settings(None)),
+            ChangeForm::SetWithClientIds { settings, bare_client_ids } => {
+                IssuerChange::Set(settings.into_settings(Some(bare_client_ids)))
+            }
             ChangeForm::Remove => IssuerChange::Remove,
             ChangeForm::Bind { subject, user, remove } => {
                 IssuerChange::Bind { subject, user: user_name(&user)?, remove }
@@ -88,13 +99,20 @@ impl TryFrom<ChangeForm> for IssuerChange {
 /// Leaves out the accounts, each of which has its own record.
 pub(crate) fn encode_issuer(issuer: &Issuer) -> Bytes {
     let mappings = issuer.mappings.iter().map(|(value, group)| (value.clone(), group.0)).collect();
-    write(&IssuerForm { settings: issuer.settings.clone().into(), mappings })
+    let form = IssuerForm { settings: issuer.settings.clone().into(), mappings };
+    match issuer.settings.bare_client_ids {
+        None => write(&form),
+        Some(bare_client_ids) => write_version(WITH_CLIENT_IDS, &(form, bare_client_ids)),
+    }
 }
 
 pub(crate) fn decode_issuer(bytes: &[u8]) -> Result<Issuer, Unreadable> {
-    let IssuerForm { settings, mappings } = read(bytes)?;
+    let (IssuerForm { settings, mappings }, bare_client_ids) = match bytes.first() {
+        Some(&VERSION) => (read(bytes)?, None),
+        _ => read_version(WITH_CLIENT_IDS, bytes).map(|(form, bare_client_ids)| (form, Some(bare_client_ids)))?,
+    };
     let mappings = mappings.into_iter().map(|(value, group)| (value, UserId(group))).collect();
-    Ok(Issuer { settings: settings.into(), mappings, accounts: BTreeMap::new() })
+    Ok(Issuer { settings: settings.into_settings(bare_client_ids), mappings, accounts: BTreeMap::new() })
 }
 
 pub(crate) fn encode_account(account: &Account) -> Bytes {
@@ -123,9 +141,15 @@ mod tests {
     fn records_keep_their_form() {
         let some = |text: &str| Some(text.to_owned());
         let (url, audience) = ("u".to_owned(), "a".to_owned());
-        let settings = IssuerSettings { url, audience, console_client: some("c"), groups_claim: some("g"), ca: None };
-        let issuer = Issuer { settings, mappings: [("v".to_owned(), UserId(2))].into(), ..Issuer::default() };
+        let form = SettingsForm { url, audience, console_client: some("c"), groups_claim: some("g"), ca: None };
+        let settings = form.into_settings(None);
+        let mut issuer = Issuer { settings, mappings: [("v".to_owned(), UserId(2))].into(), ..Issuer::default() };
         assert_eq!(encode_issuer(&issuer), b"\x01\x01u\x01a\x01\x01c\x01\x01g\x00\x01\x01v\x02"[..]);
+        issuer.settings.bare_client_ids = Some(true);
+        assert_eq!(encode_issuer(&issuer), b"\x02\x01u\x01a\x01\x01c\x01\x01g\x00\x01\x01v\x02\x01"[..]);
+        assert_eq!(decode_issuer(&encode_issuer(&issuer)).as_ref(), Ok(&issuer));
+        let set = write(&ChangeForm::from(IssuerChange::Set(issuer.settings)));
+        assert_eq!(set, b"\x01\x05\x01u\x01a\x01\x01c\x01\x01g\x00\x01"[..]);
         let automatic = Account::Automatic { user: UserId(16), values: ["v".to_owned()].into(), issued: Timestamp(9) };
         assert_eq!(encode_account(&automatic), b"\x01\x01\x10\x01\x01v\x09"[..]);
         assert_eq!(encode_account(&Account::Bound(UserId(16))), b"\x01\x00\x10"[..]);

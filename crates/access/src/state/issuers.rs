@@ -88,8 +88,10 @@ impl State {
         change: IssuerChange,
     ) -> Result<Done, Refused> {
         match change {
-            IssuerChange::Set(settings) => {
+            IssuerChange::Set(mut settings) => {
                 self.check_issuer(name, &settings)?;
+                let before = self.issuer(name).and_then(|issuer| issuer.settings.bare_client_ids);
+                settings.bare_client_ids = settings.bare_client_ids.or(before);
                 self.grant_defaults(overlay);
                 self.edit_issuer(overlay, name, |issuer| issuer.settings = settings);
             }
@@ -117,7 +119,7 @@ impl State {
     }
 
     fn check_issuer(&self, name: &str, settings: &IssuerSettings) -> Result<(), Refused> {
-        let IssuerSettings { url, audience, console_client, groups_claim, ca } = settings;
+        let IssuerSettings { url, audience, console_client, groups_claim, ca, .. } = settings;
         let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
         let fits = (1..=ISSUER_NAME_BYTES_MAX).contains(&name.len());
         require(is_plain && fits, "the name of an issuer has 1 to 32 letters, digits, hyphens and underscores")?;

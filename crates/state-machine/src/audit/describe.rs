@@ -326,13 +326,14 @@ fn of_issuer(users: &access::State, name: &str, change: &IssuerChange) -> Change
         format!("issuer: {name}; {}", if remove { changed(what, text, "") } else { changed(what, "", text) })
     };
     match change {
-        IssuerChange::Set(IssuerSettings { url, audience, console_client, groups_claim, ca }) => {
+        IssuerChange::Set(IssuerSettings { url, audience, console_client, groups_claim, ca, bare_client_ids }) => {
             let detail = joined([
                 part("url", Some(url)),
                 part("audience", Some(audience)),
                 part("console-client", console_client.as_ref()),
                 part("groups-claim", groups_claim.as_ref()),
                 part("ca", ca.as_ref().map(|_| "private")),
+                part("bare-client-ids", *bare_client_ids),
             ]);
             Change::new(AuditAction::IssuerAdd, &name, detail)
         }

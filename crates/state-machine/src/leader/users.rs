@@ -15,7 +15,7 @@ use super::authorization::rights_on_part;
 use super::continuation::Continuation;
 use crate::command::Command;
 use crate::event::Action;
-use crate::limits::{DEFINITIONS_LEVEL, ISSUERS_LEVEL, RESTRICTED_OWNER_LEVEL};
+use crate::limits::{CLIENT_IDS_LEVEL, DEFINITIONS_LEVEL, ISSUERS_LEVEL, RESTRICTED_OWNER_LEVEL};
 use crate::request::{Denied, Refusal, Response};
 use crate::step_context::StepContext;
 
@@ -204,10 +204,7 @@ pub(super) fn resolve_names(
             return Err(RequestRefused::NeedsLevel { level: DEFINITIONS_LEVEL }.into());
         }
         Request::NoteDefinitions { digest } => Command::NoteDefinitions { digest },
-        Request::Issuer { .. } if context.state.level() < ISSUERS_LEVEL => {
-            return Err(RequestRefused::NeedsLevel { level: ISSUERS_LEVEL }.into());
-        }
-        Request::Issuer { name, change } => Command::Issuer { name, change },
+        Request::Issuer { name, change } => change_issuer(context, name, change)?,
         Request::ListSigningKeys { id } => return Ok(ResolvedRequest::Known(signing_keys(context, id))),
         Request::BindCertificate { name, user } => {
             // The certificate may currently be bound to an administrator.
@@ -247,6 +244,26 @@ fn is_last_administrator(context: StepContext<'_>, caller: UserId, name: &UserNa
     access.id_of(name) == Some(caller)
         && access.is_administrator(caller)
         && access.members().all(|(id, _)| id == caller || !access.is_administrator(id))
+}
+
+/// The default of a new issuer goes into the command, because older commands must keep their meaning (S45).
+fn change_issuer(
+    context: StepContext<'_>,
+    name: String,
+    mut change: Box<access::IssuerChange>,
+) -> Result<access::Command, Refusal> {
+    let mut level = ISSUERS_LEVEL;
+    if let access::IssuerChange::Set(settings) = &mut *change {
+        if settings.bare_client_ids.is_some() {
+            level = CLIENT_IDS_LEVEL;
+        } else if context.state.level() >= CLIENT_IDS_LEVEL && context.state.access.issuer(&name).is_none() {
+            settings.bare_client_ids = Some(false);
+        }
+    }
+    if context.state.level() < level {
+        return Err(RequestRefused::NeedsLevel { level }.into());
+    }
+    Ok(access::Command::Issuer { name, change })
 }
 
 /// Whether the name is `machines`, or stands for users of a machine of the directory or for an earlier grant. A local

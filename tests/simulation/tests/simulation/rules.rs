@@ -731,7 +731,10 @@ const RULES: &[(&str, &str, &[&str])] = &[
     (
         "S45",
         "whoever registers a client with a colleague's subject as its ID gets that user",
-        &["tests/e2e/oidc/providers.rs::s45_a_client_and_a_person_never_share_an_account_or_a_name"],
+        &[
+            "tests/e2e/oidc/providers.rs::s45_a_client_and_a_person_never_share_an_account_or_a_name",
+            "tests/e2e/oidc/providers.rs::s45_bare_client_ids_last_until_they_are_turned_off_and_their_sessions_end_then",
+        ],
     ),
     (
         "S46",

@@ -2,7 +2,7 @@
 //! a new signing key, or for the log entry that stores its groups.
 
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 
 use futures_util::future::join_all;
 use handfast_access::{GroupsClaim, Issuer, IssuerChange, IssuerSettings, Refused, Request as Access, State};
@@ -22,6 +22,8 @@ pub(crate) struct TokenCredential {
     /// The issuer's name can pass to another provider.
     url: String,
     subject: String,
+    /// Such a credential ends when its issuer separates clients from people (S45).
+    has_bare_client_id: bool,
     latest: watch::Sender<Presented>,
     /// False for a credential that only a revocation ends.
     expires: bool,
@@ -47,7 +49,8 @@ impl TokenCredential {
     pub(super) fn new(issuer: &str, settings: &IssuerSettings, holder: &Holder, ends: Timestamp) -> TokenCredential {
         let claim = Arc::new(GroupsClaim { issuer: issuer.to_owned(), values: holder.identity.values.clone() });
         let latest = watch::Sender::new(Presented { claim, ends });
-        TokenCredential { url: settings.url.clone(), subject: holder.identity.subject.clone(), latest, expires: true }
+        let (url, subject) = (settings.url.clone(), holder.identity.subject.clone());
+        TokenCredential { url, subject, has_bare_client_id: holder.has_bare_client_id, latest, expires: true }
     }
 
     pub fn claim(&self) -> Arc<GroupsClaim> {
@@ -56,7 +59,10 @@ impl TokenCredential {
 
     pub fn user(&self, users: &State) -> Option<UserId> {
         let claim = self.claim();
-        users.issuer(&claim.issuer).filter(|issuer| issuer.settings.url == self.url)?;
+        let issuer = users.issuer(&claim.issuer).filter(|issuer| issuer.settings.url == self.url)?;
+        if self.has_bare_client_id && !issuer.has_bare_client_ids() {
+            return None;
+        }
         users.user_of_token(&self.subject, &claim)
     }
 
@@ -107,6 +113,15 @@ impl Authenticator {
         claims.check_access(&issuer.settings)?;
         claims.separate_client(issuer)?;
         let holder = claims.holder(issuer);
+        if holder.has_bare_client_id && issuer.settings.bare_client_ids.is_none() {
+            static WARNED: Once = Once::new();
+            WARNED.call_once(|| {
+                tracing::warn!(
+                    "a client of issuer {name} can pass for a person whose subject is its ID; decide that with: \
+                     handfast issuer add --bare-client-ids"
+                );
+            });
+        }
         Ok((TokenCredential::new(name, &issuer.settings, &holder, claims.ends), holder))
     }
 
@@ -134,7 +149,7 @@ impl Authenticator {
         core: &Core,
         address: Option<IpAddr>,
         credential: &TokenCredential,
-        Holder { identity, has_groups_claim, reason }: Holder,
+        Holder { identity, has_groups_claim, reason, .. }: Holder,
     ) -> Result<UserId, TokenError> {
         let (issuer, subject) = (credential.claim().issuer.clone(), credential.subject.clone());
         if has_groups_claim && self.state().needs_login(&issuer, &identity) {

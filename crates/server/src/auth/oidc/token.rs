@@ -5,7 +5,7 @@ use std::fmt;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use handfast_access::limits::TEXT_BYTES_MAX;
-use handfast_access::{Account, Identity, Issuer, IssuerSettings};
+use handfast_access::{CLIENT_PREFIX, Identity, Issuer, IssuerSettings};
 use handfast_protocol::Timestamp;
 use handfast_wire::TOKEN_BYTES_MAX;
 use serde_json::Value;
@@ -16,9 +16,6 @@ use super::limits::LEEWAY;
 
 /// The end of the year 9999, in seconds.
 const TIME_MAX: f64 = 253_402_300_799.0;
-
-/// Begins the subject and the name of a client, and of nobody else (S45).
-pub const CLIENT_PREFIX: &str = "client_id:";
 
 /// The claims that suggest a new user's name, in order of precedence. AD FS has only `upn`, and Google only `name`.
 const NAME_CLAIMS: [&str; 3] = ["preferred_username", "upn", "name"];
@@ -54,6 +51,7 @@ pub(in crate::auth) struct Holder {
     pub has_groups_claim: bool,
     /// Why the claim gives no group, for the refusal of an account without a user.
     pub reason: String,
+    pub has_bare_client_id: bool,
 }
 
 impl<'a> Token<'a> {
@@ -143,16 +141,16 @@ impl Claims {
         if self.is_for(&settings.audience) { Ok(()) } else { Err(TokenError::Audience(settings.audience.clone())) }
     }
 
-    /// Gives the prefix to a client whose ID is in `sub`, if the issuer has bound any client with it. Other issuers may
-    /// have bound such a client by its bare ID (S45).
+    /// Gives the prefix to a client whose ID is in `sub`, unless the issuer's clients have bare IDs (S45).
     pub(super) fn separate_client(&mut self, issuer: &Issuer) -> Result<(), TokenError> {
-        let clients = issuer.accounts.range(CLIENT_PREFIX.to_owned()..);
-        let mut clients = clients.take_while(|(subject, _)| subject.starts_with(CLIENT_PREFIX));
-        if self.payload["client_id"] == self.subject && clients.any(|(_, account)| matches!(account, Account::Bound(_)))
-        {
+        if self.has_bare_client_id() && !issuer.has_bare_client_ids() {
             self.subject = client_subject(&self.subject)?;
         }
         Ok(())
+    }
+
+    fn has_bare_client_id(&self) -> bool {
+        self.payload["client_id"] == self.subject
     }
 
     /// Checks that this is the ID token of one login (OpenID Connect Core, 3.1.3.7).
@@ -228,7 +226,8 @@ impl Claims {
             ),
             Some(_) => format!("the claim {claim:?} has no mapped value"),
         };
-        Holder { identity, has_groups_claim: self.has_groups(&issuer.settings), reason }
+        let has_groups_claim = self.has_groups(&issuer.settings);
+        Holder { identity, has_groups_claim, reason, has_bare_client_id: self.has_bare_client_id() }
     }
 
     pub fn identity(&self, issuer: &Issuer) -> Identity {

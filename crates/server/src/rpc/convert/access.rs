@@ -45,7 +45,7 @@ pub fn change(wire: v1::ChangeAccess) -> Result<Decoded, Malformed> {
         Change::BindCertificate(bind) => {
             Request::BindCertificate { name: bind.name, user: bind.user.as_deref().map(user).transpose()? }
         }
-        Change::SetIssuer(issuer) => return super::issuers::set(issuer),
+        Change::SetIssuer(issuer) | Change::SetIssuerWithClientIds(issuer) => return super::issuers::set(issuer),
         Change::RemoveIssuer(remove) => Request::Issuer { name: remove.name, change: Box::new(IssuerChange::Remove) },
         Change::BindSubject(bind) => {
             let change = IssuerChange::Bind { subject: bind.subject, user: user(&bind.user)?, remove: bind.remove };

@@ -20,8 +20,8 @@ pub fn renew(wire: v1::RenewToken) -> Decoded {
 }
 
 pub fn set(wire: v1::Issuer) -> Result<Decoded, Malformed> {
-    let v1::Issuer { name, url, audience, console_client, groups_claim, ca } = wire;
-    let settings = Box::new(IssuerSettings { url, audience, console_client, groups_claim, ca });
+    let v1::Issuer { name, url, audience, console_client, groups_claim, ca, bare_client_ids } = wire;
+    let settings = Box::new(IssuerSettings { url, audience, console_client, groups_claim, ca, bare_client_ids });
     check_settings(&settings).map_err(Malformed::Issuer)?;
     Ok(Decoded::Oidc(OidcRequest::Set { name, settings }))
 }
@@ -31,7 +31,9 @@ pub fn issuer_change(name: String, change: IssuerChange) -> Request {
 }
 
 pub fn encode_issuer(users: &State, name: &str, issuer: &Issuer, status: ProviderStatus) -> v1::IssuerStatus {
-    let IssuerSettings { url, audience, console_client, groups_claim, ca } = issuer.settings.clone();
+    let IssuerSettings { url, audience, console_client, groups_claim, ca, bare_client_ids } = issuer.settings.clone();
+    // An older issuer reports no `false` that depends on its bindings, so that definitions store the value.
+    let bare_client_ids = bare_client_ids.or(issuer.has_bare_client_ids().then_some(true));
     let name_of = |id| users.name_of(id).to_string();
     let accounts = issuer.accounts.iter().map(|(subject, account)| v1::IssuerAccount {
         subject: subject.clone(),
@@ -42,7 +44,15 @@ pub fn encode_issuer(users: &State, name: &str, issuer: &Issuer, status: Provide
     let groups =
         issuer.mappings.iter().map(|(value, id)| v1::IssuerGroup { value: value.clone(), group: name_of(*id) });
     v1::IssuerStatus {
-        issuer: Some(v1::Issuer { name: name.to_owned(), url, audience, console_client, groups_claim, ca }),
+        issuer: Some(v1::Issuer {
+            name: name.to_owned(),
+            url,
+            audience,
+            console_client,
+            groups_claim,
+            ca,
+            bare_client_ids,
+        }),
         accounts: accounts.collect(),
         groups: groups.collect(),
         keys: u32::try_from(status.keys).unwrap_or(u32::MAX),
