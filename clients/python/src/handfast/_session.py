@@ -64,7 +64,7 @@ WITHIN_SINCE = 14
 ANCHORS_SINCE = CHAINS_SINCE = 15
 # The first version that has selectors.
 SELECTORS_SINCE = 16
-CLIENT = "handfast-python 0.1.2"
+CLIENT = "handfast-python 0.1.3"
 
 # Programs compare `Refused.code` with the codes of version 3, which this client spoke first.
 RELEASED_CODES = {QUEUE_FULL: wire.Refusal.TOO_MUCH, wire.Refusal.CLOSED: wire.Refusal.TOO_MUCH, ACCESS_DENIED: INVALID}
