@@ -5,20 +5,27 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 use clap::{Arg, Command, CommandFactory};
-use handfast_protocol::settings::{SETTINGS, SettingsInForce};
+use handfast_protocol::settings::{MAX_FAILURES, SETTINGS, SettingsInForce};
 
 use crate::harness::{Server, http_get, until};
 
 const NOTICE: &str = "<!-- Generated. To update: UPDATE=1 ./check reference:: -->";
 
+/// A command links to an earlier one with which it shares at least this many options. Fewer are repeated in place.
+const SHARED_OPTIONS_MIN: usize = 3;
+
+/// For each row of an argument, the command under which the page last has it in full.
+type Described = BTreeMap<String, String>;
+
 #[test]
 fn the_command_reference_is_current() {
-    let mut page =
-        "# Command-line reference\n\nEach command prints the same text with `--help`. A flag takes precedence over \
-                    its environment variable.\n"
-            .to_owned();
+    let mut page = "# Command-line reference\n\nThis is the text of `--help`, without repetitions: an argument \
+                    such as `QUEUE` is described once in each group of commands. A flag takes precedence over its \
+                    environment variable.\n"
+        .to_owned();
+    let mut described = Described::new();
     for command in [handfast::cli::Cli::command(), handfast::cli::coordinator::command()] {
-        describe(&mut page, command.get_name(), &command);
+        describe(&mut page, &mut described, command.get_name(), &command);
     }
     compare("docs/reference/cli.md", &page);
 }
@@ -34,6 +41,7 @@ fn the_settings_reference_is_current() {
         let default = row.text(&SettingsInForce::default());
         let default = if default.is_empty() { "empty".to_owned() } else { format!("`{default}`") };
         let flag = if row.is_flag() { row.name.to_owned() } else { format!("{} {}", row.name, row.place) };
+        let flag = flag.replace('|', "\\|");
         writeln!(page, "| `--{flag}` | `{}` | {default} | {} |", row.field(), cell(row.help)).unwrap();
     }
     compare("docs/reference/settings.md", &page);
@@ -71,19 +79,25 @@ fn the_metrics_reference_is_current() {
     compare("docs/reference/metrics.md", &page);
 }
 
-fn describe(page: &mut String, path: &str, command: &Command) {
+fn describe(page: &mut String, described: &mut Described, path: &str, command: &Command) {
     let level = if path.matches(' ').count() < 2 { "##" } else { "###" };
     writeln!(page, "\n{level} {path}").unwrap();
     if let Some(about) = command.get_long_about().or(command.get_about()) {
         writeln!(page, "\n{}.", escape(about.to_string().trim_end_matches('.'))).unwrap();
     }
     let usage = command.clone().bin_name(path).render_usage().to_string();
-    writeln!(page, "\n```text\n{usage}\n```").unwrap();
-    let arguments: Vec<String> = command.get_arguments().filter(|argument| !argument.is_hide_set()).map(row).collect();
+    let repeats_heading = ["", " [OPTIONS]", " <COMMAND>"].iter().any(|rest| usage == format!("Usage: {path}{rest}"));
+    if !repeats_heading {
+        writeln!(page, "\n```text\n{usage}\n```").unwrap();
+    }
+    let arguments = rows(described, path, command);
     if !arguments.is_empty() {
         writeln!(page, "\n| Argument | Description |\n|---|---|\n{}", arguments.join("\n")).unwrap();
     }
-    if let Some(after) = command.get_after_long_help().or(command.get_after_help()) {
+    if path == "handfast trigger run" {
+        // The rest of its help summarizes these pages.
+        writeln!(page, "\nSee [Triggers](../guides/triggers.md) and [Trigger files](trigger-files.md).").unwrap();
+    } else if let Some(after) = command.get_after_long_help().or(command.get_after_help()) {
         let after = after.to_string();
         for paragraph in after.split("\n\n") {
             // A paragraph with line breaks is a list or an example, whose layout matters.
@@ -95,8 +109,46 @@ fn describe(page: &mut String, path: &str, command: &Command) {
         }
     }
     for subcommand in command.get_subcommands().filter(|subcommand| !subcommand.is_hide_set()) {
-        describe(page, &format!("{path} {}", subcommand.get_name()), subcommand);
+        describe(page, described, &format!("{path} {}", subcommand.get_name()), subcommand);
     }
+}
+
+/// The table of a command's arguments, with links in place of what is described elsewhere.
+fn rows(described: &mut Described, path: &str, command: &Command) -> Vec<String> {
+    let takes_settings = command.get_arguments().any(|argument| argument.get_long() == Some(MAX_FAILURES));
+    let is_setting = |name: &str| name == MAX_FAILURES || SETTINGS.iter().any(|setting| setting.name == name);
+    let arguments: Vec<&Arg> = command
+        .get_arguments()
+        .filter(|argument| !argument.is_hide_set())
+        .filter(|argument| !(takes_settings && argument.get_long().is_some_and(is_setting)))
+        .collect();
+    let mut shared: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for argument in &arguments {
+        if let (Some(long), Some(earlier)) = (argument.get_long(), described.get(&row(argument))) {
+            shared.entry(earlier.clone()).or_default().push(long);
+        }
+    }
+    shared.retain(|_, options| options.len() >= SHARED_OPTIONS_MIN);
+
+    let mut rows = Vec::new();
+    for argument in arguments {
+        let text = row(argument);
+        let is_repeated = match argument.get_long() {
+            Some(long) => shared.values().any(|options| options.contains(&long)),
+            None => described.get(&text).is_some_and(|earlier| earlier.split(' ').take(2).eq(path.split(' ').take(2))),
+        };
+        if !is_repeated {
+            described.insert(text.clone(), path.to_owned());
+            rows.push(text);
+        }
+    }
+    for (earlier, options) in shared {
+        rows.push(format!("| `--{}` | As in [`{earlier}`](#{}). |", options.join("`, `--"), earlier.replace(' ', "-")));
+    }
+    if takes_settings {
+        rows.push("| `--SETTING VALUE` | Any of the [queue settings](settings.md). |".to_owned());
+    }
+    rows
 }
 
 fn row(argument: &Arg) -> String {
