@@ -60,7 +60,7 @@ def source_page(path: str, text: str) -> str:
 
 
 def navigation(path: str, contents: str) -> Navigation:
-    """Reads a table of contents: its headings, and the link at the start of each table row."""
+    """Reads a table of contents: its headings, and the link at the start of each table row or list item."""
     levels: list[Navigation] = [[]]
     for line in contents.splitlines():
         if heading := re.match(r"#(#+) (.*)", line):
@@ -68,6 +68,6 @@ def navigation(path: str, contents: str) -> Navigation:
             del levels[len(heading[1]) :]
             levels[-1].append({heading[2]: section})
             levels.append(section)
-        elif line.startswith("| ") and (link := LINK.match(line, 2)):
+        elif line.startswith(("| ", "- ")) and (link := LINK.match(line, 2)):
             levels[-1].append({link[1].replace("`", ""): resolve(path, link[2])})
     return levels[0]

@@ -45,7 +45,7 @@ def test_only_code_loses_the_backslash_before_a_pipe() -> None:
 
 
 def test_the_navigation_follows_the_headings() -> None:
-    contents = "# All\n## A\n### B\n| [C](c.md) | [no](no.md) |\n## D\n| [E](../e.md) | |"
+    contents = "# All\n## A\n### B\n| [C](c.md) | [no](no.md) |\n## D\n- [E](../e.md)"
     expected = [{"A": [{"B": [{"C": "docs/c.md"}]}]}, {"D": [{"E": "e.md"}]}]
     assert pages.navigation("docs/README.md", contents) == expected
 
