@@ -19,6 +19,16 @@ func write(t *testing.T, file, text string) {
 	}
 }
 
+func TestAKeyFileMayHaveAByteOrderMark(t *testing.T) {
+	server := Server{keyFile: filepath.Join(t.TempDir(), "key")}
+	for _, content := range []string{"\uFEFFab\r\n", "\xFF\xFEa\x00b\x00\r\x00\n\x00"} {
+		write(t, server.keyFile, content)
+		if key, err := server.currentKey(); key != "ab" {
+			t.Errorf("%q gives %q, %v", content, key, err)
+		}
+	}
+}
+
 func TestTheLastAcceptedKeyBridgesARotation(t *testing.T) {
 	var known atomic.Value
 	member := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -97,7 +97,11 @@ func (s *Server) currentKey() (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("HANDFAST_KEY_FILE: %w", err)
 	}
-	return strings.TrimSpace(string(key)), nil
+	// Windows PowerShell writes UTF-16. A key is ASCII, so its other bytes are zero.
+	if units, isUTF16 := bytes.CutPrefix(key, []byte{0xFF, 0xFE}); isUTF16 {
+		key = bytes.ReplaceAll(units, []byte{0}, nil)
+	}
+	return strings.TrimSpace(strings.TrimPrefix(string(key), "\uFEFF")), nil
 }
 
 // Do decodes the response into result, unless that is nil. After a member has failed, requests go to the next one. This

@@ -1,5 +1,6 @@
 package handfast;
 
+import static java.nio.charset.StandardCharsets.UTF_16LE;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.io.IOException;
@@ -19,7 +20,10 @@ final class SecretFiles {
                     && Files.getPosixFilePermissions(file).contains(PosixFilePermission.OTHERS_WRITE)) {
                 throw new IllegalArgumentException("other users can write " + file + "; run: chmod o-w " + file);
             }
-            text = new String(Files.readAllBytes(file), UTF_8).replaceFirst("^\\uFEFF", "").strip();
+            byte[] bytes = Files.readAllBytes(file);
+            // Windows PowerShell writes UTF-16.
+            boolean isUtf16 = bytes.length >= 2 && bytes[0] == (byte) 0xFF && bytes[1] == (byte) 0xFE;
+            text = new String(bytes, isUtf16 ? UTF_16LE : UTF_8).replaceFirst("^\\uFEFF", "").strip();
         } catch (IOException error) {
             throw new IllegalArgumentException(file + " cannot be read: " + error, error);
         }
