@@ -1,7 +1,6 @@
 //! The input formats of `handfast send`, the flags that select them, and the order keys of their records.
 
-use std::fs::File;
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Read};
 
 use clap::builder::NonEmptyStringValueParser;
 use handfast_import::{
@@ -62,7 +61,7 @@ impl InputArgs {
     }
 
     /// Opens the input. Returns its records and a description of the detected format.
-    pub fn open(&self, input: File, edition: Edition) -> Result<(Records, String), ImportError> {
+    pub fn open(&self, input: Box<dyn Read + Send>, edition: Edition) -> Result<(Records, String), ImportError> {
         let input = BufReader::with_capacity(READ_BYTES, UntilEnd::new(input));
         let (records, format) = if edition >= Edition::Third {
             self.read(refuse_binary(input)?, edition)

@@ -15,7 +15,7 @@ use handfast_protocol::{MessageId, MessageInvalid, Priority, QueueName, Timestam
 use super::delivery_options::{DeliveryArgs, report_reach};
 use super::input::InputArgs;
 use super::output::{counted, print_done, print_note, print_report};
-use super::platform::{END_OF_INPUT, stdin_file};
+use super::platform::{END_OF_INPUT, bulk_stdin};
 use super::protection::ProtectArgs;
 use super::queue::queue_name;
 use super::send_many::{self, ImportFailed, Totals};
@@ -176,7 +176,7 @@ impl Args {
 
     /// Reads the whole input, so that an error in the last line is found before anything is sent.
     fn preview(&self, options: &Options) -> Result<Ended, CommandError> {
-        let input = stdin_file().map_err(CommandError::Input)?;
+        let (input, _) = bulk_stdin().map_err(CommandError::Input)?;
         let (records, recognised) = self.input.open(input, Edition::LATEST).map_err(ImportFailed::refused)?;
         let (mut messages, mut first) = (0, Vec::new());
         for record in records {
@@ -285,8 +285,7 @@ impl Args {
         let handfast = self.connect(options).await?;
         let protection = self.protection(&handfast, options).await?;
         prompt_for_input(if self.input.csv { "CSV, with a header" } else { "one message per line" });
-        let input = stdin_file().map_err(CommandError::Input)?;
-        let input_bytes = input.metadata().ok().filter(std::fs::Metadata::is_file).map(|file| file.len());
+        let (input, input_bytes) = bulk_stdin().map_err(CommandError::Input)?;
         let batch = usize::try_from(self.batch).expect("at most a thousand");
         let import = send_many::Import {
             queue: &self.queue,
