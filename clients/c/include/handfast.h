@@ -206,6 +206,9 @@ const void *hf_message_plaintext(const hf_message *message, size_t *size);
 struct xa_switch_t;
 
 /* The open string is "url=URL timeout=60s name=NAME", and each field is optional. */
+#ifdef _MSC_VER
+__declspec(dllimport)
+#endif
 extern struct xa_switch_t handfast_xa_switch;
 
 /*
