@@ -28,7 +28,7 @@ const TIMEOUT = [
   /^(?:P1002|P1008|P2024|P2028|SocketTimeout|SequelizeConnection(?:AcquireTimeout|TimedOut)Error|KnexTimeoutError)$/,
   /(?:terminated due to connection timeout|timeout exceeded when trying to connect|Query read timeout)$/,
 ];
-const SOCKET = /^(?:ECONNREFUSED|ECONNRESET|EPIPE|ETIMEDOUT|EHOSTUNREACH|ENETUNREACH|ENOTFOUND|EAI_AGAIN)$/;
+const SOCKET = /^(?:ECONN(?:REFUSED|RESET|ABORTED)|EPIPE|ETIMEDOUT|EHOSTUNREACH|ENETUNREACH|ENOTFOUND|EAI_AGAIN)$/;
 const DATABASE_PORTS: unknown[] = [5432, 3306];
 
 const fieldsOf = (error: unknown): Record<string, unknown> => (error ?? {}) as Record<string, unknown>;
