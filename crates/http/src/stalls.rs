@@ -1,4 +1,4 @@
-//! The routes for queues whose trigger cannot pass its messages on.
+//! The routes for stalled queues.
 
 use axum::Json;
 use axum::response::{IntoResponse, Response};
@@ -9,7 +9,7 @@ use super::caller::Caller;
 use super::openapi::ErrorResponses;
 use super::parameters::QueueInPath;
 
-/// Lists the queues whose trigger cannot pass its messages on.
+/// Lists the queues whose consumers cannot process their messages.
 #[utoipa::path(
     get, path = "/stalls", tag = "queues", operation_id = "listStalls",
     responses((status = OK, description = "The stalled queues", body = Vec<StallRecord>), ErrorResponses),
@@ -18,7 +18,7 @@ pub async fn list(caller: Caller) -> Result<Json<Vec<StallRecord>>, Problem> {
     Ok(Json(caller.client().await?.stalls().await?.into_iter().map(StallRecord::from).collect()))
 }
 
-/// Dead-letters the stalled messages of a queue. This is refused while the trigger tries one of them again.
+/// Dead-letters the stalled messages of a queue. This is refused while a consumer tries one of them again.
 #[utoipa::path(
     post, path = "/queues/{queue}/reject-stalled", tag = "queues", operation_id = "rejectStalled",
     params(QueueInPath),

@@ -9,7 +9,7 @@ pub struct MemberRecord {
     pub name: String,
     /// `HOST:PORT`, at which the other members reach this one.
     pub address: String,
-    /// `leader`, `follower` or `learner`.
+    /// `leader`, `follower`, `learner` or `standby`.
     pub role: String,
     /// `ok`, `joining`, `unreachable`, or `stalled` for a standby that makes no progress.
     pub state: String,
