@@ -16,7 +16,7 @@ jobs:
     outputs:
       parts: ${{ steps.list.outputs.parts }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - id: list
         shell: bash
         run: .ci/nightly --list | jq --raw-input --raw-output '"parts=\(split(" "))"' >>"$GITHUB_OUTPUT"
@@ -38,7 +38,7 @@ jobs:
       CI: "true"
       PART: ${{ matrix.part }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           # The part `upgrade` builds earlier commits.
           fetch-depth: 0
@@ -49,9 +49,11 @@ jobs:
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           rustup component add clippy rustfmt llvm-tools
+          # A container does not see the loop devices that are made after its start.
+          for number in $(seq 0 63); do [ -e "/dev/loop$number" ] || mknod "/dev/loop$number" b 7 "$number"; done
       - run: .ci/nightly "$PART"
       - if: failure() && matrix.part == 'fuzz'
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v6
         with:
           name: fuzz-findings
           path: fuzz/artifacts

@@ -10,9 +10,9 @@ permissions:
   contents: read
 
 concurrency:
-  group: push-${{ github.ref }}
-  # Every commit on main counts as a release.
-  cancel-in-progress: ${{ github.ref != 'refs/heads/main' }}
+  # Every commit on main counts as a release, so none replaces another.
+  group: push-${{ github.ref == 'refs/heads/main' && github.sha || github.ref }}
+  cancel-in-progress: true
 
 jobs:
   run:
@@ -25,7 +25,7 @@ jobs:
     env:
       CI: "true"
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
@@ -47,23 +47,25 @@ jobs:
       run:
         shell: bash
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v5
+      - uses: actions/checkout@v6
+      - uses: actions/setup-python@v6
         with:
           python-version: "3.13"
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v6
         with:
           node-version: 22
-      - uses: actions/setup-dotnet@v4
+      - uses: actions/setup-dotnet@v5
         with:
           dotnet-version: 10.0.x
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@v6
         with:
           go-version: stable
           cache: false
-      - uses: actions/setup-java@v4
+      - uses: actions/setup-java@v5
         with:
           distribution: temurin
           java-version: 17
+      # Otherwise the runner's newest SDK would be used.
+      - run: dotnet new globaljson --sdk-version 10.0.100 --roll-forward latestFeature
       - run: rustup default 1.95
       - run: .ci/portable.sh
