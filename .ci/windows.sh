@@ -42,7 +42,7 @@ cross() {
 }
 
 [ -e "$sysroot/rustc" ] || make_sysroot
-cross build --target $windows --lib --bins --example rust-driver
+cross build --target $windows --lib --bins --example rust-driver --example rust-worker
 built=$cache/windows/$windows/debug
 # A check links nothing, so the C sources of ring and SQLite need no compiler for macOS.
 CC_aarch64_apple_darwin=true AR_aarch64_apple_darwin=true \
@@ -51,6 +51,7 @@ CC_aarch64_apple_darwin=true AR_aarch64_apple_darwin=true \
 launch=$checkout/clients/conformance/wine/launch.py
 cases='security.py or names.py or transactions.py or xa.py or connections.py or crypto.py or databases.py and postgres'
 conformance --driver "python3 '$launch' '$built/examples/rust-driver.exe'" -k "${1:-$cases}"
+conformance --worker "rust=python3 '$launch' '$built/examples/rust-worker.exe'" -k "${1:-not sqlite}"
 
 # The C application also calls the XA switch, where a long has 32 bits on Windows. It creates its queues with a script
 # for sh, which therefore runs before it and not through system().
