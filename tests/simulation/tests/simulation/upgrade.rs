@@ -28,7 +28,7 @@ const STEPS: u64 = 302;
 const CUT_EVERY: usize = 29;
 
 /// The levels whose servers wrote the fixtures of level 14 again, except for the level's number.
-const DERIVED_LEVELS: [RangeInclusive<u8>; 2] = [15..=22, 27..=30];
+const DERIVED_LEVELS: [RangeInclusive<u8>; 2] = [15..=22, 24..=30];
 
 const ROWS: &str = "store";
 const FOUND: &str = "found.jsonl";
