@@ -90,7 +90,9 @@ key=$("$HANDFAST_PROGRAM" --server "$url" user add admin --administrator --outpu
 
 exe queue create orders
 exe send orders Größe
-seq 100 | exe send orders --lines
+seq 50 | exe send orders --lines
+seq 51 100 >lines
+exe send orders --lines --file lines
 { echo Größe && seq 100; } >expected
 exe receive orders --count 101 >received
 diff expected received

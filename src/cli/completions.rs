@@ -22,6 +22,7 @@ enum KnownShell {
     Bash,
     Zsh,
     Fish,
+    Powershell,
 }
 
 impl Args {
@@ -30,6 +31,7 @@ impl Args {
             KnownShell::Bash => Shell::Bash,
             KnownShell::Zsh => Shell::Zsh,
             KnownShell::Fish => Shell::Fish,
+            KnownShell::Powershell => Shell::PowerShell,
         };
         let mut script = Vec::new();
         clap_complete::generate(shell, &mut Cli::command(), "handfast", &mut script);

@@ -144,8 +144,10 @@ pub enum CommandError {
     Unhealthy { address: String, reason: String },
     #[error("cancelled; nothing was removed")]
     NotConfirmed,
-    #[error("cannot read standard input: {0}")]
+    #[error("cannot read the input: {0}")]
     Input(io::Error),
+    #[error("cannot open {path:?}: {cause}")]
+    InputFile { path: std::path::PathBuf, cause: io::Error },
     #[error("cannot write to standard output: {0}")]
     Output(#[from] io::Error),
     #[error("cannot set up the process: {0}")]

@@ -1,7 +1,7 @@
 //! What the commands that run on every system do differently on each.
 
-use std::fs::{File, Metadata};
-use std::io::{self, IsTerminal, Read};
+use std::fs::File;
+use std::io;
 use std::path::{Path, PathBuf};
 
 /// Only then can the server be on this host.
@@ -21,19 +21,13 @@ pub fn path_at_server(path: &Path) -> io::Result<PathBuf> {
     }
 }
 
-/// Standard input for another thread, which reads it with a larger buffer, and its size if it is a file.
-pub fn bulk_stdin() -> io::Result<(Box<dyn Read + Send>, Option<u64>)> {
-    // As a file, a console of Windows would give text in its code page, and end at Ctrl-C.
-    if io::stdin().is_terminal() {
-        return Ok((Box::new(io::stdin()), None));
-    }
+/// Standard input as a separate file, so that another thread can read it with a larger buffer.
+pub fn stdin_file() -> io::Result<File> {
     #[cfg(unix)]
     let input = std::os::fd::AsFd::as_fd(&io::stdin()).try_clone_to_owned();
     #[cfg(windows)]
     let input = std::os::windows::io::AsHandle::as_handle(&io::stdin()).try_clone_to_owned();
-    let file = File::from(input?);
-    let bytes = file.metadata().ok().filter(Metadata::is_file).map(|metadata| metadata.len());
-    Ok((Box::new(file), bytes))
+    input.map(File::from)
 }
 
 /// Creates a new file that only its owner may read. On Windows, it inherits the permissions of its directory.

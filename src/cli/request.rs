@@ -124,7 +124,7 @@ impl Args {
             Some(body) => Bytes::from(body.clone()),
             None => {
                 prompt_for_input("the request");
-                read_body()?
+                read_body(std::io::stdin())?
             }
         };
         if self.json {

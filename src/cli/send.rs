@@ -1,6 +1,8 @@
-//! `handfast send`: sends one message, or imports many from standard input.
+//! `handfast send`: sends one message, or imports many from standard input or a file.
 
-use std::io::Read;
+use std::fs::{File, Metadata};
+use std::io::{self, IsTerminal, Read};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,7 +17,7 @@ use handfast_protocol::{MessageId, MessageInvalid, Priority, QueueName, Timestam
 use super::delivery_options::{DeliveryArgs, report_reach};
 use super::input::InputArgs;
 use super::output::{counted, print_done, print_note, print_report};
-use super::platform::{END_OF_INPUT, bulk_stdin};
+use super::platform::{END_OF_INPUT, stdin_file};
 use super::protection::ProtectArgs;
 use super::queue::queue_name;
 use super::send_many::{self, ImportFailed, Totals};
@@ -62,6 +64,9 @@ pub struct Args {
     /// Message body [default: standard input]
     #[arg(conflicts_with_all = ["lines", "csv", "messages"])]
     body: Option<String>,
+    /// Read this file instead of standard input
+    #[arg(long, value_name = "PATH", conflicts_with = "body")]
+    file: Option<PathBuf>,
     #[command(flatten)]
     input: InputArgs,
     /// Show the detected format and the first messages without sending anything
@@ -174,9 +179,28 @@ impl Args {
         }
     }
 
+    /// Returns the input, and its size if it is a file. A terminal is asked for `what`.
+    fn open_input(&self, what: &str) -> Result<(Box<dyn Read + Send>, Option<u64>), CommandError> {
+        let file = match &self.file {
+            Some(path) => File::open(path).map_err(|cause| CommandError::InputFile { path: path.clone(), cause })?,
+            // As a file, a console of Windows would give text in its code page, and end at Ctrl-C.
+            None if io::stdin().is_terminal() => {
+                prompt_for_input(what);
+                return Ok((Box::new(io::stdin()), None));
+            }
+            None => stdin_file().map_err(CommandError::Input)?,
+        };
+        let bytes = file.metadata().ok().filter(Metadata::is_file).map(|metadata| metadata.len());
+        Ok((Box::new(file), bytes))
+    }
+
+    fn open_many(&self) -> Result<(Box<dyn Read + Send>, Option<u64>), CommandError> {
+        self.open_input(if self.input.csv { "CSV, with a header" } else { "one message per line" })
+    }
+
     /// Reads the whole input, so that an error in the last line is found before anything is sent.
     fn preview(&self, options: &Options) -> Result<Ended, CommandError> {
-        let (input, _) = bulk_stdin().map_err(CommandError::Input)?;
+        let (input, _) = self.open_many()?;
         let (records, recognised) = self.input.open(input, Edition::LATEST).map_err(ImportFailed::refused)?;
         let (mut messages, mut first) = (0, Vec::new());
         for record in records {
@@ -209,14 +233,12 @@ impl Args {
     }
 
     async fn send_one(&mut self, options: &Options) -> Result<Ended, CommandError> {
-        let body = match self.body.take() {
+        let mut body = match self.body.take() {
             Some(body) => Bytes::from(body),
-            None => {
-                prompt_for_input("the message");
-                read_body()?
-            }
+            None => read_body(self.open_input("the message")?.0)?,
         };
         if self.input.json {
+            body = body.slice_ref(body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&body));
             check_json(&body).map_err(|cause| ImportFailed::refused(ImportError::NotJson { line: 1, cause }))?;
         }
         let key = self.input.key_of(&body).map_err(ImportFailed::refused)?;
@@ -284,8 +306,7 @@ impl Args {
     async fn send_many(&self, options: &Options) -> Result<Ended, CommandError> {
         let handfast = self.connect(options).await?;
         let protection = self.protection(&handfast, options).await?;
-        prompt_for_input(if self.input.csv { "CSV, with a header" } else { "one message per line" });
-        let (input, input_bytes) = bulk_stdin().map_err(CommandError::Input)?;
+        let (input, input_bytes) = self.open_many()?;
         let batch = usize::try_from(self.batch).expect("at most a thousand");
         let import = send_many::Import {
             queue: &self.queue,
@@ -341,10 +362,9 @@ pub fn prompt_for_input(what: &str) {
     }
 }
 
-/// All of standard input. Fails if it is larger than a message's body may be.
-pub fn read_body() -> Result<Bytes, CommandError> {
+/// All of the input. Fails if it is larger than a message's body may be.
+pub fn read_body(input: impl Read) -> Result<Bytes, CommandError> {
     let mut body = Vec::new();
-    let input = std::io::stdin().lock();
     input.take(BODY_BYTES_MAX as u64 + 1).read_to_end(&mut body).map_err(CommandError::Input)?;
     if body.len() > BODY_BYTES_MAX {
         let cause = MessageInvalid::BodyTooLong { bytes: body.len() };

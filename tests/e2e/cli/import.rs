@@ -42,6 +42,22 @@ fn rows_become_objects_and_numbers_keep_their_digits() {
     assert_eq!(server.bodies("orders"), [r#"{"line":2,"a":"x"}"#, r#"{"line":4,"a":"y"}"#]);
 }
 
+#[test]
+fn a_file_replaces_standard_input() {
+    let server = with_queue();
+    let path = server.path("input");
+    let send = |flags: &[&str]| {
+        server.run_with(&[&["send", "orders", "--file", path.to_str().unwrap()], flags].concat(), b"ignored")
+    };
+    assert!(send(&["--csv"]).refused(1).contains(path.to_str().unwrap()));
+    std::fs::write(&path, "\u{feff}\"Zo\u{eb}\"").unwrap();
+    for flags in [&["--lines"][..], &["--json"], &[]] {
+        send(flags).ok();
+    }
+    assert_eq!(server.bodies("orders"), ["\"Zo\u{eb}\"", "\"Zo\u{eb}\"", "\u{feff}\"Zo\u{eb}\""]);
+    send(&["a body"]).refused(2);
+}
+
 /// A German spreadsheet, which has a title and decimal commas.
 const SPREADSHEET: &str = "Bestellungen;;\r\n;;\r\nid;name;amount\r\n1;Zo\u{eb};9,90\r\n;;\r\n2;Ada;1.234,50\r\n";
 
