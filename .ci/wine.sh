@@ -45,8 +45,8 @@ python3 -m pip install --quiet --no-compile --target "$scratch/wheels" --only-bi
 WINEPATH="$(windows_path "$runtimes");$(windows_path "$runtimes/Library/bin")"
 export WINEPATH
 launch="python3 '$PWD/conformance/wine/launch.py'"
-# With this module, `import uuid` hangs under Wine.
-rm -f "$runtimes/DLLs/_uuid.pyd"
+# With these modules, `import uuid` hangs under Wine, and `platform.machine()` crashes.
+rm -f "$runtimes/DLLs/_uuid.pyd" "$runtimes/DLLs/_wmi.pyd"
 python="env PYTHONPATH='$(windows_path "$scratch/wheels")' PYTHONDONTWRITEBYTECODE= $launch '$runtimes/python.exe'"
 node="$launch '$runtimes/node.exe' --require '$PWD/conformance/wine/streams.cjs'"
 # .NET crashes under Wine when it generates code.
