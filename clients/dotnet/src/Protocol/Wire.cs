@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: c8009e24e6edf70efa93723b84c95e1d56ae51b0e5bdd1d4bb4938856118e5e4
+// Digest of its definitions: 148f3fba836cbdb7b4e673a11eb148e56a10164c0fc59014da623f14f10b16f4
 namespace Handfast;
 
 /// <summary>The fields of the protocol's messages, and the values of its enums.</summary>
@@ -483,6 +483,7 @@ internal static class Wire
         public const TextField ConsoleClient = (TextField)4;
         public const TextField GroupsClaim = (TextField)5;
         public const TextField Ca = (TextField)6;
+        public const FlagField BareClientIds = (FlagField)7;
     }
 
     internal static class RemoveIssuer
@@ -523,6 +524,7 @@ internal static class Wire
         public const MessageField RemoveIssuer = (MessageField)294;
         public const MessageField BindSubject = (MessageField)295;
         public const MessageField MapGroup = (MessageField)296;
+        public const MessageField SetIssuerWithClientIds = (MessageField)297;
     }
 
     internal static class ShowRights

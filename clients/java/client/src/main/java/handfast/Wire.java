@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: c8009e24e6edf70efa93723b84c95e1d56ae51b0e5bdd1d4bb4938856118e5e4
+// Digest of its definitions: 148f3fba836cbdb7b4e673a11eb148e56a10164c0fc59014da623f14f10b16f4
 package handfast;
 
 /** The fields of the protocol's messages, and the values of its enums. */
