@@ -98,10 +98,13 @@ fn a_server_that_is_not_there_is_named_with_the_remedy() {
 }
 
 #[test]
-fn completions_are_made_for_three_shells() {
-    for (shell, mark) in
-        [("bash", "complete -F _handfast"), ("zsh", "#compdef handfast"), ("fish", "complete -c handfast")]
-    {
+fn completions_are_made_for_four_shells() {
+    for (shell, mark) in [
+        ("bash", "complete -F _handfast"),
+        ("zsh", "#compdef handfast"),
+        ("fish", "complete -c handfast"),
+        ("powershell", "Register-ArgumentCompleter"),
+    ] {
         assert!(run(&["completions", shell]).ok().contains(mark), "{shell}");
     }
     assert!(run(&["completions", "tcsh"]).refused(2).contains("possible values: bash, zsh, fish"));
