@@ -2,7 +2,8 @@
 # Checks the Python client: builds its wheel, installs it into a new virtual environment, and runs ruff, mypy and the
 # tests. Then runs the conformance suite for both Python clients, for Rust and for HTTP. Also lints the repository's
 # other Python code. With arguments, which go to pytest, it skips the conformance suite.
-# With the argument `groups`, it only runs the crash tests of `commit_every`.
+# With the argument `groups`, it only runs the crash tests of `commit_every`. With `mysql`, it only runs the tests and
+# cases that HANDFAST_MYSQL adds or changes.
 #
 # The Rust client's driver comes from the same build as HANDFAST_PROGRAM.
 set -eu
@@ -16,6 +17,26 @@ if [ "${1:-}" = groups ]; then
     for mode in join within; do
         group_crash_test "python '$PWD/tests/group_crash_worker.py' $mode" "$cache/python-groups-$mode"
     done
+    exit
+fi
+
+# start_suite CASES
+start_suite() {
+    start_conformance --driver 'python conformance' --driver 'python conformance --asyncio' \
+        --sabotaged 'python conformance/sabotaged.py' --driver 'python ../conformance/http_driver.py' \
+        --worker 'python=python conformance/worker.py' \
+        --worker "rust='$(dirname -- "$HANDFAST_PROGRAM")/examples/rust-worker'" \
+        --driver "'$(dirname -- "$HANDFAST_PROGRAM")/examples/rust-driver'" -k "$1"
+}
+
+run_tests() {
+    python -m pytest -p no:cacheprovider --basetemp "$scratch/tests" "$@"
+}
+
+if [ "${1:-}" = mysql ]; then
+    start_suite mysql
+    run_tests tests/test_mysql_two_phase.py tests/test_crash_plan.py
+    finish_conformance
     exit
 fi
 
@@ -37,11 +58,7 @@ if [ $# = 0 ]; then
     # The end-to-end tests use the Rust client with those too.
     cases="not ((python-asyncio or rust) and ($cases))"
     [ -z "${HANDFAST_NIGHTLY:-}" ] || cases=
-    start_conformance --driver 'python conformance' --driver 'python conformance --asyncio' \
-        --sabotaged 'python conformance/sabotaged.py' --driver 'python ../conformance/http_driver.py' \
-        --worker 'python=python conformance/worker.py' \
-        --worker "rust='$(dirname -- "$HANDFAST_PROGRAM")/examples/rust-worker'" \
-        --driver "'$(dirname -- "$HANDFAST_PROGRAM")/examples/rust-driver'" -k "$cases"
+    start_suite "$cases"
 fi
-python -m pytest -p no:cacheprovider --basetemp "$scratch/tests" "$@"
+run_tests "$@"
 [ $# != 0 ] || finish_conformance
