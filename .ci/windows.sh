@@ -51,7 +51,9 @@ CC_aarch64_apple_darwin=true AR_aarch64_apple_darwin=true \
 launch=$checkout/clients/conformance/wine/launch.py
 cases='security.py or names.py or transactions.py or xa.py or connections.py or crypto.py or databases.py and postgres'
 conformance --driver "python3 '$launch' '$built/examples/rust-driver.exe'" -k "${1:-$cases}"
-conformance --worker "rust=python3 '$launch' '$built/examples/rust-worker.exe'" -k "${1:-not sqlite}"
+# Wine 8's wineserver sometimes keeps the sockets of a killed Rust program open, so the server sees no disconnect.
+cases='not (sqlite or killed_worker or group_crash)'
+conformance --worker "rust=python3 '$launch' '$built/examples/rust-worker.exe'" -k "${1:-$cases}"
 
 # The C application also calls the XA switch, where a long has 32 bits on Windows. It creates its queues with a script
 # for sh, which therefore runs before it and not through system().
@@ -96,6 +98,9 @@ exe send orders --lines --file lines
 { echo Größe && seq 100; } >expected
 exe receive orders --count 101 >received
 diff expected received
+{ echo first && exe receive orders --wait 1m >followed && echo second; } | exe send orders --lines
+grep -x first followed
+exe receive orders | grep -x second
 exe status | grep 'all is well'
 fails 'has collected no summaries' machine reports
 (key='' && fails HANDFAST_KEY queue list)
