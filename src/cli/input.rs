@@ -9,7 +9,7 @@ use handfast_import::{
 };
 
 use super::order_key::order_key;
-use super::send_many::Records;
+use super::send_reader::Records;
 use super::terminal::UntilEnd;
 
 /// Input is read in pieces of this size.

@@ -53,6 +53,7 @@ mod rights;
 mod route;
 mod send;
 mod send_many;
+mod send_reader;
 mod settings;
 mod signing_keys;
 mod site;

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use handfast_client::{
     Handfast, Message, Protection, QueueList, RemoteView, RequestError, SendOptions, WhenFull, queue_list,
 };
-use handfast_import::{BATCH_MESSAGES_DEFAULT, BATCH_MESSAGES_MAX, Digest, Edition, ImportError, check_json};
+use handfast_import::{BATCH_MESSAGES_DEFAULT, BATCH_MESSAGES_MAX, Digest, Edition, ImportError, Text, check_json};
 use handfast_json::{ImportPreview, MessageSent, MessagesImported, PreviewRecord};
 use handfast_protocol::limits::BODY_BYTES_MAX;
 use handfast_protocol::{MessageId, MessageInvalid, Priority, QueueName, Timestamp};
@@ -72,7 +72,7 @@ pub struct Args {
     /// Show the detected format and the first messages without sending anything
     #[arg(long, conflicts_with = "body")]
     dry_run: bool,
-    /// Maximum number of messages per transaction; a batch also ends when it reaches 1 MiB
+    /// Maximum number of messages per transaction; a batch also ends at 1 MiB, or if it takes a second to fill
     #[arg(long, value_name = "N", default_value_t = BATCH_MESSAGES_DEFAULT as u64)]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=BATCH_MESSAGES_MAX as u64))]
     batch: u64,
@@ -238,8 +238,7 @@ impl Args {
             None => read_body(self.open_input("the message")?.0)?,
         };
         if self.input.json {
-            body = body.slice_ref(body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&body));
-            check_json(&body).map_err(|cause| ImportFailed::refused(ImportError::NotJson { line: 1, cause }))?;
+            body = json_in_utf_8(&body).map_err(ImportFailed::refused)?;
         }
         let key = self.input.key_of(&body).map_err(ImportFailed::refused)?;
         let message = Message { body, ..self.properties.message() };
@@ -371,6 +370,14 @@ pub fn read_body(input: impl Read) -> Result<Bytes, CommandError> {
         return Err(CommandError::Send(handfast_client::SendError::Message { index: 0, cause }));
     }
     Ok(Bytes::from(body))
+}
+
+/// Accepts UTF-16 and a byte order mark, as an import does.
+fn json_in_utf_8(input: &[u8]) -> Result<Bytes, ImportError> {
+    let mut json = Vec::new();
+    Text::by_mark(input)?.read_to_end(&mut json).map_err(ImportError::Read)?;
+    check_json(&json).map_err(|cause| ImportError::NotJson { line: 1, cause })?;
+    Ok(Bytes::from(json))
 }
 
 #[cfg(test)]

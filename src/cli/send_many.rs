@@ -11,17 +11,14 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesOrdered;
 use handfast_client::{Handfast, Message, Producer, RefusalCode, RequestError, SendError, SendOptions, Sent, WhenFull};
-use handfast_import::{BATCH_MESSAGES_MAX, Batch, Batches, Digest, Edition, ImportError, Record, Resume};
+use handfast_import::{BATCH_MESSAGES_MAX, Batch, Batches, Digest, Edition, ImportError, Resume};
 use handfast_protocol::{ENCRYPTION_HEADER, QueueList};
-use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::progress::Progress;
+use super::send_reader::{Read, Reader, Records};
 use super::stop_signal::stop_signal;
 use super::{CommandError, Options};
-
-/// Batches read ahead of those in flight.
-const BATCHES_READ_AHEAD: usize = 4;
 
 /// Maximum batches in flight, so that the next ones are transmitted while the server fsyncs one.
 const BATCHES_IN_FLIGHT: usize = 8;
@@ -120,19 +117,6 @@ impl ImportFailed {
     }
 }
 
-/// A report of the reading thread.
-enum Read {
-    Batch(Batch),
-    /// The input has ended. `records` is their number.
-    End {
-        records: u64,
-    },
-    Failed(ImportError),
-}
-
-/// The records of an input.
-pub type Records = Box<dyn Iterator<Item = Result<Record, ImportError>> + Send>;
-
 /// Encrypting a ciphertext would replace its header, and the receiver would take the inner ciphertext for the text.
 fn refuse_ciphertexts(records: Records) -> Records {
     Box::new(records.map(|record| {
@@ -157,7 +141,7 @@ impl Import<'_> {
             None => {
                 let records = open(Edition::LATEST).map_err(ImportFailed::refused)?;
                 let digest = Digest::of(self.queue.first(), Edition::LATEST);
-                let input = read_in_thread(Batches::new(records, self.batch, Resume { first: 0, mark: 0 }, digest))?;
+                let input = self.read(records, Resume { first: 0, mark: 0 }, digest)?;
                 let stopped = stop_signal().map_err(CommandError::Process)?;
                 Ok(self.send_one_by_one(handfast, input, stopped, &progress).await?)
             }
@@ -168,7 +152,7 @@ impl Import<'_> {
                 let edition = Edition::of(resume.first, resume.mark);
                 let records = open(edition).map_err(ImportFailed::refused)?;
                 let digest = Digest::of(self.queue.first(), edition);
-                let input = read_in_thread(Batches::new(records, self.batch, resume, digest))?;
+                let input = self.read(records, resume, digest)?;
                 let totals = Pipeline::new(self, &producer, options.server()).run(input, &progress).await?;
                 let now = options.patiently(self.retry_for, open_producer).await?;
                 Ok(check_no_concurrent_sender(totals, &now)?)
@@ -176,10 +160,15 @@ impl Import<'_> {
         }
     }
 
+    fn read(&self, records: Records, resume: Resume, empty: Digest) -> Result<Reader, ImportFailed> {
+        let reader = Reader::start(Batches::new(records, self.batch, resume, empty));
+        reader.map_err(|error| ImportFailed::refused(ImportCause::Thread(error)))
+    }
+
     async fn send_one_by_one(
         &self,
         handfast: &Handfast,
-        mut input: mpsc::Receiver<Read>,
+        mut input: Reader,
         stopped: impl Future<Output = ()>,
         progress: &Progress,
     ) -> Result<Totals, ImportFailed> {
@@ -189,7 +178,7 @@ impl Import<'_> {
             let batch = tokio::select! {
                 biased;
                 () = &mut stopped => return Err(failed(totals, ImportCause::Interrupted)),
-                read = input.recv() => match read {
+                read = input.next() => match read {
                     Some(Read::Batch(batch)) => batch,
                     Some(Read::End { .. }) => return Ok(totals),
                     Some(Read::Failed(error)) => return Err(failed(totals, error)),
@@ -282,7 +271,7 @@ impl<'a> Pipeline<'a> {
         Pipeline { import, producer, server, totals, messages_in_flight: 0, end: None }
     }
 
-    async fn run(mut self, mut input: mpsc::Receiver<Read>, progress: &Progress) -> Result<Totals, ImportFailed> {
+    async fn run(mut self, mut input: Reader, progress: &Progress) -> Result<Totals, ImportFailed> {
         let mut in_flight = FuturesOrdered::new();
         // Batches that were read before the error are still sent.
         let mut input_error = None;
@@ -296,7 +285,7 @@ impl<'a> Pipeline<'a> {
                     self.finish(&batch, result).await?;
                     progress.update(batch.offset, self.totals.sent);
                 }
-                read = input.recv(), if is_open && has_capacity => match read {
+                read = input.next(), if is_open && has_capacity => match read {
                     Some(Read::Batch(batch)) => {
                         self.messages_in_flight += batch.bodies.len();
                         in_flight.push_back(self.send(batch));
@@ -384,26 +373,4 @@ async fn next_within<F: Future>(in_flight: &mut FuturesOrdered<F>, within: Durat
 
 fn may_have_happened(error: &SendError) -> bool {
     matches!(error, SendError::Request(error) if error.may_have_happened())
-}
-
-/// Reads and parses the input in a thread of its own. The thread ends with its input, or when it has a batch and the
-/// import is over.
-fn read_in_thread(mut batches: Batches<Records>) -> Result<mpsc::Receiver<Read>, ImportFailed> {
-    let (sender, input) = mpsc::channel(BATCHES_READ_AHEAD);
-    let read = move || {
-        for batch in &mut batches {
-            let (read, is_last) = match batch {
-                Ok(batch) => (Read::Batch(batch), false),
-                Err(error) => (Read::Failed(error), true),
-            };
-            if sender.blocking_send(read).is_err() || is_last {
-                return;
-            }
-        }
-        // This fails only if the import has failed.
-        sender.blocking_send(Read::End { records: batches.read() }).ok();
-    };
-    let thread = std::thread::Builder::new().name("input".to_owned()).spawn(read);
-    thread.map_err(|error| ImportFailed::refused(ImportCause::Thread(error)))?;
-    Ok(input)
 }

@@ -18,7 +18,10 @@ pub(crate) const HAS_RANDOMNESS: &str = "the operating system provides random nu
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum KeyError {
-    #[error("this is not a key in PEM format; a P-256 key is needed, as from: handfast keypair create NAME")]
+    #[error(
+        "this is not a key in PEM format, saved as ASCII or UTF-8; a P-256 key is needed, as from: handfast keypair \
+         create NAME"
+    )]
     NotPem,
     #[error(
         "this is a key of another kind, or a damaged one; a P-256 key is needed, as from: handfast keypair create NAME"

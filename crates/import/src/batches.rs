@@ -1,6 +1,8 @@
 //! Groups records into batches, and skips the records that a resumed import has already sent. Each batch is sent in one
 //! transaction.
 
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
 use bytes::Bytes;
 use handfast_protocol::{DeliveryOptions, MARK_OF_REFUSED, Properties, Timestamp};
 
@@ -48,6 +50,21 @@ pub struct Resume {
     pub mark: u64,
 }
 
+/// The batch that is being filled. Another thread can take it while the iterator waits for a record.
+#[derive(Debug, Clone, Default)]
+pub struct OpenBatch(Arc<Mutex<Option<Batch>>>);
+
+impl OpenBatch {
+    /// No record is added while `is_due` runs. After the batch is taken, the next record begins a new one.
+    pub fn take_if(&self, is_due: impl FnOnce() -> bool) -> Option<Batch> {
+        self.lock().take_if(|_| is_due())
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<Batch>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
 /// An iterator over batches. If a record is invalid, all earlier batches are still returned, but nothing of the batch
 /// that contains it.
 #[derive(Debug)]
@@ -59,13 +76,18 @@ pub struct Batches<I> {
     digest: Digest,
     /// Records read so far.
     read: u64,
+    open: OpenBatch,
 }
 
 impl<I: Iterator<Item = Result<Record, ImportError>>> Batches<I> {
     /// `empty` is the digest of no record.
     pub fn new(records: I, messages_max: usize, resume: Resume, empty: Digest) -> Batches<I> {
         assert!((1..=BATCH_MESSAGES_MAX).contains(&messages_max));
-        Batches { records, messages_max, resume, digest: empty, read: 0 }
+        Batches { records, messages_max, resume, digest: empty, read: 0, open: OpenBatch::default() }
+    }
+
+    pub fn open_batch(&self) -> OpenBatch {
+        self.open.clone()
     }
 
     /// Records read so far, with those that were skipped.
@@ -84,7 +106,6 @@ impl<I: Iterator<Item = Result<Record, ImportError>>> Batches<I> {
     }
 
     fn next_batch(&mut self) -> Result<Option<Batch>, ImportError> {
-        let mut batch: Option<Batch> = None;
         let mut bytes = 0;
         while let Some(record) = self.records.next().transpose()? {
             let number = self.read;
@@ -96,9 +117,9 @@ impl<I: Iterator<Item = Result<Record, ImportError>>> Batches<I> {
                 self.check_resumed()?;
                 continue;
             }
-            bytes += body.len();
-            let digest = self.digest;
-            let batch = batch.get_or_insert_with(|| Batch {
+            let (digest, mut open) = (self.digest, self.open.lock());
+            bytes = body.len() + if open.is_some() { bytes } else { 0 };
+            let batch = open.get_or_insert_with(|| Batch {
                 first: number,
                 bodies: Vec::new(),
                 properties: Vec::new(),
@@ -117,10 +138,10 @@ impl<I: Iterator<Item = Result<Record, ImportError>>> Batches<I> {
             batch.properties.extend(properties.map(|properties| *properties));
             (batch.lines.1, batch.offset, batch.digest) = (line, offset, digest);
             if batch.bodies.len() >= self.messages_max || bytes >= BATCH_BYTES {
-                break;
+                return Ok(open.take());
             }
         }
-        Ok(batch)
+        Ok(self.open.lock().take())
     }
 }
 
@@ -128,7 +149,7 @@ impl<I: Iterator<Item = Result<Record, ImportError>>> Iterator for Batches<I> {
     type Item = Result<Batch, ImportError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        self.next_batch().transpose()
+        self.next_batch().inspect_err(|_| *self.open.lock() = None).transpose()
     }
 }
 
@@ -213,6 +234,21 @@ mod tests {
         let (found, error, _) = batches(b"10\n11\n12\nbad\n14\n", 2, 0);
         assert_eq!(found, [batch(0, &["10", "11"], (1, 2), 6)]);
         assert!(matches!(error, Some(ImportError::NotJson { line: 4, .. })));
+    }
+
+    #[test]
+    fn the_record_after_a_taken_batch_begins_the_next() {
+        let open = std::cell::OnceCell::<OpenBatch>::new();
+        let mut taken = None;
+        let records = Values::new(&b"10\n11\n12\n13\n"[..]).unwrap().enumerate().map(|(index, record)| {
+            taken = taken.take().or(open.get().unwrap().take_if(|| index == 1));
+            record
+        });
+        let batches = Batches::new(records, 2, Resume { first: 0, mark: 0 }, empty());
+        open.set(batches.open_batch()).unwrap();
+        let later: Vec<Batch> = batches.map(Result::unwrap).collect();
+        assert_eq!(taken, Some(batch(0, &["10"], (1, 1), 3)));
+        assert_eq!(later, [batch(1, &["11", "12"], (2, 3), 9), batch(3, &["13"], (4, 4), 12)]);
     }
 
     #[test]

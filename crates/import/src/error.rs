@@ -119,7 +119,7 @@ pub enum ImportError {
     UnclosedQuote { line: u64 },
     #[error("the row in line {line} is longer than {RECORD_BYTES_MAX} bytes; check for an unclosed quotation mark")]
     RowTooLong { line: u64 },
-    #[error("line {line}, column {column} is not UTF-8 text; convert the file, for example with iconv")]
+    #[error("line {line}, column {column} is not UTF-8 text; save the file as UTF-8 (in Excel: CSV UTF-8)")]
     NotText { line: u64, column: usize },
 }
 

@@ -26,7 +26,7 @@ mod text;
 mod values;
 mod web_form;
 
-pub use batches::{Batch, Batches, Resume};
+pub use batches::{Batch, Batches, OpenBatch, Resume};
 pub use csv::{CsvOptions, CsvRows};
 pub use delimiter::{Delimiter, DelimiterError};
 pub use digest::Digest;

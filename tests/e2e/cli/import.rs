@@ -54,8 +54,27 @@ fn a_file_replaces_standard_input() {
     for flags in [&["--lines"][..], &["--json"], &[]] {
         send(flags).ok();
     }
-    assert_eq!(server.bodies("orders"), ["\"Zo\u{eb}\"", "\"Zo\u{eb}\"", "\u{feff}\"Zo\u{eb}\""]);
+    let utf_16: Vec<u8> = "\u{feff}\"Zo\u{eb}\"".encode_utf16().flat_map(u16::to_le_bytes).collect();
+    std::fs::write(&path, utf_16).unwrap();
+    send(&["--json"]).ok();
+    let json = "\"Zo\u{eb}\"";
+    assert_eq!(server.bodies("orders"), [json, json, "\u{feff}\"Zo\u{eb}\"", json]);
     send(&["a body"]).refused(2);
+}
+
+/// As in `tail -f log | handfast send`.
+#[test]
+fn lines_are_sent_while_their_pipe_stays_open() {
+    for flags in [&[][..], &["--producer", "p"]] {
+        let server = with_queue();
+        let args = [&["send", "orders", "--lines", "--batch", "3"], flags].concat();
+        let mut import = Running::start(&mut server.command(&args));
+        import.feed(b"1\n2\n3\n4\n");
+        until("the short batch was sent", || messages(&server) == 4);
+        import.feed(b"5\n");
+        assert_eq!(import.finish().ok(), "5 messages sent\n");
+        assert_eq!(server.bodies("orders"), ["1", "2", "3", "4", "5"]);
+    }
 }
 
 /// A German spreadsheet, which has a title and decimal commas.
