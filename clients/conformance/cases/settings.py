@@ -3,7 +3,6 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-
 from driver import Driver, Failed, fails
 from private_servers import SecureHandfast, free_port
 from proxy import ANY, Proxy
