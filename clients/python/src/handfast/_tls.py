@@ -69,7 +69,7 @@ class Trust:
             self._context = None
 
 
-def _store_version() -> list[tuple[int, ...]]:
+def _store_version() -> list[tuple[int, int, int, int]]:
     """Changes with the file and the directory of the system's CAs, which are too slow to load for each connection."""
     paths, versions = ssl.get_default_verify_paths(), []
     for path in filter(None, (paths.cafile, paths.capath)):
