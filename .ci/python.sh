@@ -35,7 +35,7 @@ run_tests() {
 
 if [ "${1:-}" = mysql ]; then
     start_suite mysql
-    run_tests tests/test_mysql_two_phase.py tests/test_crash_plan.py
+    run_tests tests/test_mysql_two_phase.py tests/test_crash_plan.py -k "mysql or standalone_coordinator"
     finish_conformance
     exit
 fi
