@@ -74,7 +74,8 @@ conformance -k "$cases" --driver "$python python/conformance" --driver "$python 
 
 # Only .NET takes its cryptography from the system, and Wine cannot import its keys.
 exclude 'crypto.py or marks.py or registered_keys.py or is_signed'
-# Wine's TLS reports a refused certificate as 0x80090302, without the reason.
+# Wine's TLS reports a refused certificate as 0x80090302, without the reason. It also refuses the valid certificates of
+# about one new server in fifty. All cases with TLS then fail with that code, and pass in the next run.
 exclude 'only_the_pinned or does_not_trust'
 # The case names its CA in SSL_CERT_FILE, which .NET reads only on Linux.
 exclude new_authority
