@@ -48,7 +48,7 @@ pub async fn receive(
         queue: queue.to_owned(),
         wait_ms: millis(wait),
         begin: None,
-        in_order: false,
+        passes_failed: false,
     };
     match ask_for(session, ask).await? {
         Some(wire) => whole(session, *wire).await.map(Some),

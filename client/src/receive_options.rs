@@ -125,7 +125,8 @@ impl ReceiveOptions {
                 return Err(invalid(OLDER_THAN_KEYS));
             }
             let mut single =
-                receive::ask_for(session, v1::Receive { transaction, queue, wait_ms, begin, in_order: false }).await?;
+                receive::ask_for(session, v1::Receive { transaction, queue, wait_ms, begin, passes_failed: false })
+                    .await?;
             let begun = single.as_mut().and_then(|message| message.begun.take());
             let messages = single.into_iter().map(|message| *message).collect();
             return Ok(v1::ReceivedMany { messages, begun, reserved_ids: None });

@@ -128,8 +128,13 @@ impl Transaction {
     ) -> Result<Option<(Transaction, Received)>, RequestError> {
         let timeout = TRANSACTION_TIMEOUT_DEFAULT;
         let begin = Some(v1::Begin { timeout_ms: millis(timeout), after: String::new(), hold: false });
-        let ask =
-            v1::Receive { transaction: None, queue: queue.to_owned(), wait_ms: millis(wait), begin, in_order: false };
+        let ask = v1::Receive {
+            transaction: None,
+            queue: queue.to_owned(),
+            wait_ms: millis(wait),
+            begin,
+            passes_failed: false,
+        };
         let Some(mut wire) = receive::ask_for(&session, ask).await? else { return Ok(None) };
         let begun = wire.begun.take().ok_or_else(|| session.unreadable(Malformed::Missing("begun")))?;
         // From here on a drop rolls the transaction back.

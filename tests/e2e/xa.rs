@@ -152,7 +152,7 @@ async fn a_session_stops_its_own_waiting_receive() {
             queue: "orders".into(),
             wait_ms: 600_000,
             begin,
-            in_order: false,
+            passes_failed: false,
         }))
         .await;
     let stop = Ask::StopWaiting(v1::StopWaiting { request: session.last_id() });

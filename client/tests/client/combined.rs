@@ -16,7 +16,7 @@ async fn expect_begin_receive(peer: &mut Peer, wait_ms: u64) -> u64 {
     let begin = Some(v1::Begin { timeout_ms: 60_000, after: String::new(), hold: false });
     assert_eq!(
         ask,
-        Ask::Receive(v1::Receive { transaction: None, queue: "orders".into(), wait_ms, begin, in_order: false })
+        Ask::Receive(v1::Receive { transaction: None, queue: "orders".into(), wait_ms, begin, passes_failed: false })
     );
     id
 }

@@ -206,3 +206,6 @@ pub const REPLAYED_KEPT: u64 = 10_000_000;
 
 /// The first feature level with outboxes, whose dead letters are also indexed by the ids of their rows.
 pub const OUTBOX_LEVEL: u16 = 32;
+
+/// The first feature level at which keys count in every queue, and sends wait for the transactions that they follow.
+pub const ORDER_LEVEL: u16 = 33;

@@ -232,8 +232,8 @@ impl Leader {
             Request::Participant(req) => self.handle_queue(context, caller, req, Via::ResourceManager, out),
             Request::Coordinator(req) => self.handle_coordinator(context, caller, req, out),
             Request::Access(req) => self.handle_access(context, caller, req, out),
-            Request::BeginReceive { timeout, queue, wait, in_order, hold } => {
-                let receive = |xid| leader::Request::Receive { xid: Some(xid), queue, wait, in_order };
+            Request::BeginReceive { timeout, queue, wait, passes_failed, hold } => {
+                let receive = |xid| leader::Request::Receive { xid: Some(xid), queue, wait, passes_failed };
                 self.begin_receive(context, caller, (timeout, hold), receive, out)
             }
             Request::BeginReceiveMany { timeout, queue, wait, batch, hold } => {

@@ -34,7 +34,7 @@ pub enum Request {
         timeout: Duration,
         queue: QueueName,
         wait: Duration,
-        in_order: bool,
+        passes_failed: bool,
         /// The messages stay locked after a timeout, if their queue has an order or `max-active` (P171).
         hold: bool,
     },

@@ -275,7 +275,8 @@ async fn costs_a_bounded_memory(server: &Server, mut session: Session) {
         panic!()
     };
     let transaction = Some(v1::Transaction { name: Some(v1::transaction::Name::Gtrid(begun.gtrid)) });
-    let receive = v1::Receive { transaction, queue: "orders".to_owned(), wait_ms: 0, begin: None, in_order: false };
+    let receive =
+        v1::Receive { transaction, queue: "orders".to_owned(), wait_ms: 0, begin: None, passes_failed: false };
     assert!(matches!(session.request(Ask::Receive(receive)).await, Answer::Received(_)));
     for _ in 0..1000 {
         let peek = v1::Peek {

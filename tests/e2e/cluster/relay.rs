@@ -57,7 +57,7 @@ async fn hold_both(member: &Server) -> (Vec<Session>, Vec<u32>) {
     for (session, queue) in sessions.iter_mut().zip(QUEUES) {
         let begin = Some(v1::Begin { timeout_ms: 300_000, after: String::new(), hold: false });
         let receive =
-            v1::Receive { transaction: None, queue: queue.to_owned(), wait_ms: 60_000, begin, in_order: false };
+            v1::Receive { transaction: None, queue: queue.to_owned(), wait_ms: 60_000, begin, passes_failed: false };
         match session.request(Ask::Receive(receive)).await {
             Answer::Received(received) => abandoned.push(received.abandoned),
             answer => panic!("{queue}: {answer:?}"),

@@ -52,7 +52,7 @@ async fn prepare_relayed(follower: &Server, xid: &Xid) {
             queue: "orders".into(),
             wait_ms: 60_000,
             begin: None,
-            in_order: false,
+            passes_failed: false,
         }),
         Ask::Send(v1::Send { transaction: transaction(), messages, ..Default::default() }),
         Ask::BranchEnd(v1::BranchEnd { xid: xid() }),

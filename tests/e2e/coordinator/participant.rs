@@ -62,7 +62,7 @@ async fn work(session: &mut Session, xid: &v1::Xid) {
         queue: "orders".to_owned(),
         wait_ms: 0,
         begin: None,
-        in_order: false,
+        passes_failed: false,
     };
     assert!(matches!(session.request(Ask::Receive(receive)).await, Answer::Received(_)));
     let content = Some(v1::new_message::Content::Body("shipment".into()));

@@ -77,7 +77,8 @@ impl Session {
             v1::Enlist { gtrid: gtrid.clone(), resource: "ledger".to_owned(), dependent: 0, marker: 0, anchor: None };
         assert!(matches!(session.request(Ask::Enlist(enlist)).await, Answer::Enlisted(_)));
         let transaction = Some(v1::Transaction { name: Some(v1::transaction::Name::Gtrid(gtrid.clone())) });
-        let receive = v1::Receive { transaction, queue: "orders".to_owned(), wait_ms: 0, begin: None, in_order: false };
+        let receive =
+            v1::Receive { transaction, queue: "orders".to_owned(), wait_ms: 0, begin: None, passes_failed: false };
         assert!(matches!(session.request(Ask::Receive(receive)).await, Answer::Received(_)));
         assert!(matches!(session.request(commit(&gtrid, &[])).await, Answer::Go(_)));
         (session, gtrid)

@@ -136,7 +136,7 @@ impl Path {
                 timeout: Duration::ZERO,
                 queue: source(),
                 wait: Duration::ZERO,
-                in_order: false,
+                passes_failed: false,
                 hold: false,
             });
         }

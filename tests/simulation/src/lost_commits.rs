@@ -208,7 +208,7 @@ impl World {
         let queue = queue(QUEUES[self.random.below(3) as usize]);
         self.ask_queues(leader::Request::Send { xid: None, producer: None, messages: vec![message(queue.clone())] });
         let receive =
-            leader::Request::Receive { xid: Some(local_branch(id)), queue, wait: Duration::ZERO, in_order: false };
+            leader::Request::Receive { xid: Some(local_branch(id)), queue, wait: Duration::ZERO, passes_failed: false };
         let (response, has_earlier_rows) = (self.ask_queues(receive), self.database.prepared.is_empty());
         let order = match response {
             Some(leader::Response::Received(order)) if self.enlist(id) => order,

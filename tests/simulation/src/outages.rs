@@ -161,7 +161,7 @@ impl World {
             timeout: TIMEOUT,
             queue: orders(),
             wait: Duration::ZERO,
-            in_order,
+            passes_failed: !in_order,
             hold: false,
         })? {
             Response::Begun { id, received, .. } => Some((id, received.message.body[0])),
@@ -421,7 +421,7 @@ pub fn overrun(seed: u64) -> Result<(), Violation> {
         _ => World::new(Order::Any, &[("max-abandoned", "1"), ("max-active", "1")], MESSAGES),
     };
     let (queue, wait) = (orders(), Duration::ZERO);
-    let begun = world.call(Request::BeginReceive { timeout: TIMEOUT, queue, wait, in_order: false, hold: true });
+    let begun = world.call(Request::BeginReceive { timeout: TIMEOUT, queue, wait, passes_failed: false, hold: true });
     let Some(Response::Begun { id, held: true, .. }) = begun else { panic!("{begun:?}") };
     for _ in 0..2 {
         world.tick(TIMEOUT);

@@ -227,7 +227,8 @@ impl World {
     }
 
     fn receive(&mut self) -> Result<(), Violation> {
-        let receive = leader::Request::Receive { xid: None, queue: orders(), wait: Duration::ZERO, in_order: false };
+        let receive =
+            leader::Request::Receive { xid: None, queue: orders(), wait: Duration::ZERO, passes_failed: false };
         while let Some(Ok(Response::Queue(leader::Response::Received(received)))) =
             self.call(ADMINISTRATOR, Request::Queue(receive.clone()))
         {

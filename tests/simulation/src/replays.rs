@@ -74,7 +74,7 @@ impl World {
     fn receive_more(&mut self, id: GlobalId, from: &str) -> Vec<Received> {
         let (xid, queue, wait) = (local_branch(id), queue(from), Duration::ZERO);
         let request = match self.below(4) {
-            0 => leader::Request::Receive { xid: Some(xid), queue, wait, in_order: false },
+            0 => leader::Request::Receive { xid: Some(xid), queue, wait, passes_failed: false },
             1 => leader::Request::ReceiveMany { xid, queue, wait, batch: Batch::of(3) },
             2 => {
                 let selector = format!("JMSXGroupID = '{}'", self.below(3)).parse().ok();

@@ -141,7 +141,7 @@ impl World {
                     xid: Some(xid.clone()),
                     queue: orders(),
                     wait: Duration::ZERO,
-                    in_order: false,
+                    passes_failed: false,
                 },
                 _ => send(Some(xid.clone())),
             };

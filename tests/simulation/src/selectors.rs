@@ -83,7 +83,8 @@ impl World {
         let unlocked = self.unlocked(label).into_iter().take_while(|(_, is_delayed)| !(in_order && *is_delayed));
         let expected: Vec<MessageKey> = unlocked.filter(|(_, is_delayed)| !is_delayed).map(|(key, _)| key).collect();
         let selector = label.map(|label| format!("JMSType = '{label}'").parse().expect("it is a selector"));
-        let (batch, timeout) = (Batch { selector, in_order, ..Batch::of(max) }, Duration::from_hours(1));
+        let (batch, timeout) =
+            (Batch { selector, passes_failed: !in_order, ..Batch::of(max) }, Duration::from_hours(1));
         match self.call(Request::BeginReceiveMany {
             timeout,
             queue: orders(),

@@ -59,10 +59,10 @@ impl Manager {
     ) -> Result<(Vec<Received>, usize), StoreError> {
         let cx = &mut StepContext { state, store, now, out };
         let (id, branch) = self.branches.active(xid).expect("it has just started");
-        (branch.consumer.origin.1, branch.consumer.in_order) = (self.failures.host, batch.in_order);
+        (branch.consumer.origin.1, branch.consumer.in_order) = (self.failures.host, !batch.passes_failed);
         branch.consumer.is_ahead = true;
         let mut search = Search::new(queue, state.order_of(queue));
-        search.awaited = (batch.in_order && !search.order.is_keyed()).then_some(0);
+        search.awaited = (!batch.passes_failed && !search.order.is_keyed()).then_some(0);
         let mut received = (Vec::new(), 0);
         if let Ok(permit) = self.gate(cx, queue).admit(connection, Receive::Further)
             && let Some((key, reading)) = self.next_receivable(cx, &mut search, None)?

@@ -28,7 +28,7 @@ pub struct Batch {
     /// Receives only messages that match.
     pub selector: Option<Selector>,
     /// As in [`super::Request::Receive`].
-    pub in_order: bool,
+    pub passes_failed: bool,
     /// If several messages are received, so many ids are reserved for each (Q40).
     pub ids_per_message: u32,
 }
@@ -48,7 +48,7 @@ impl Batch {
             bytes_max: RECEIVE_BYTES_MAX,
             order_key: None,
             selector: None,
-            in_order: false,
+            passes_failed: false,
             ids_per_message: 0,
         }
     }

@@ -156,8 +156,8 @@ pub enum Request {
         xid: Option<Xid>,
         queue: QueueName,
         wait: Duration,
-        /// Waits for a message that is delayed for its retry, instead of passing it (Q31).
-        in_order: bool,
+        /// Passes a failed message without a key, instead of waiting for it (Q31).
+        passes_failed: bool,
     },
     /// Waits for one message, and also receives those that are available behind it. -> [`Response::ReceivedMany`]
     ReceiveMany {

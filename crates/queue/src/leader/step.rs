@@ -130,11 +130,11 @@ impl Manager {
             Request::ForgetSenders => self.forget_senders(cx, caller),
             Request::ShowProducer { producer } => Ok(Some(Manager::show_producer(cx, caller, producer))),
 
-            Request::Receive { xid, queue, wait, in_order } => {
-                self.receive(cx, caller, xid.as_ref(), &queue, (wait, in_order), None)
+            Request::Receive { xid, queue, wait, passes_failed } => {
+                self.receive(cx, caller, xid.as_ref(), &queue, (wait, !passes_failed), None)
             }
             Request::ReceiveMany { xid, queue, wait, batch } => {
-                self.receive(cx, caller, Some(&xid), &queue, (wait, batch.in_order), Some(&batch))
+                self.receive(cx, caller, Some(&xid), &queue, (wait, !batch.passes_failed), Some(&batch))
             }
             Request::StopWaiting { request } => self.stop_waiting(cx, caller.connection, request),
             Request::ListKeys { queue, blocked, after, limit } => self.list_keys(cx, &queue, blocked, after, limit),

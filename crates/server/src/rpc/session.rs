@@ -440,7 +440,8 @@ mod tests {
             body_bytes: 1,
             held: false,
         };
-        let receive = queues::Request::Receive { xid: None, queue, wait: std::time::Duration::ZERO, in_order: false };
+        let receive =
+            queues::Request::Receive { xid: None, queue, wait: std::time::Duration::ZERO, passes_failed: false };
         let asked = [peek, receive, queues::Request::ReadBody { body: handfast_queue::BodyId(1), part: 0 }];
         assert_eq!(asked.map(|req| units(&Request::Queue(req))), [2048, 4, 128]);
     }

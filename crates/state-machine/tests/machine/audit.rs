@@ -252,7 +252,7 @@ fn s21_a_refusal_is_recorded_with_its_cause_also_if_the_answer_hides_the_queue()
     }
     grant(&mut world, Some("payroll"), "eve", Rights::SET_QUEUE_PROPERTIES, Rights::NONE);
     let receive =
-        leader::Request::Receive { xid: None, queue: queue("payroll"), wait: Duration::ZERO, in_order: false };
+        leader::Request::Receive { xid: None, queue: queue("payroll"), wait: Duration::ZERO, passes_failed: false };
     world.get_as(eve, Request::Queue(receive)).unwrap_err();
     world.get_as(eve, set("payroll", Settings::new().label("mine"))).unwrap();
     world.get_as(eve, set("payroll", Settings::new().audit(Audit::None))).unwrap_err();

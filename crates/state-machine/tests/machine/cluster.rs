@@ -75,7 +75,7 @@ fn p73_no_message_waits_for_a_barrier_after_the_wait() {
         xid,
         queue: queue("orders"),
         wait,
-        in_order: false,
+        passes_failed: false,
     }));
     world.send(None, "shipments", "one");
     world.now = world.now.after(wait);

@@ -15,7 +15,7 @@ fn begin_receive(wait: u64) -> Request {
         timeout: Duration::from_secs(20),
         queue: queue("orders"),
         wait: Duration::from_secs(wait),
-        in_order: false,
+        passes_failed: false,
         hold: false,
     }
 }
@@ -82,7 +82,7 @@ fn without_a_message_there_is_no_transaction() {
         timeout: Duration::ZERO,
         queue: queue("none"),
         wait: Duration::ZERO,
-        in_order: false,
+        passes_failed: false,
         hold: false,
     };
     assert!(matches!(world.get(nowhere), Err(Refusal::Queue(_))));

@@ -28,7 +28,7 @@ fn joined() -> (World, GlobalId, Received, UserId) {
         timeout: Duration::ZERO,
         queue: queue("orders"),
         wait: Duration::ZERO,
-        in_order: false,
+        passes_failed: false,
         hold: false,
     };
     let Ok(Response::Begun { id, received, .. }) = world.get(begin) else { panic!("no order") };

@@ -66,7 +66,7 @@ fn work_ahead(world: &mut World) -> Option<(GlobalId, RequestId)> {
         timeout,
         queue: queue("orders"),
         wait,
-        in_order: false,
+        passes_failed: false,
         hold: false,
     });
     let Ok(handfast_state_machine::Response::Begun { id, .. }) = world.response(receive)? else { panic!() };
@@ -147,7 +147,7 @@ fn p144_a_receive_after_the_enlist_is_answered_only_when_its_lock_is_logged() {
     enlist(&mut world, id).unwrap();
     world.send(None, "orders", "two");
     let xid = Some(local_branch(id));
-    let receive = leader::Request::Receive { xid, queue: queue("orders"), wait: Duration::ZERO, in_order: false };
+    let receive = leader::Request::Receive { xid, queue: queue("orders"), wait: Duration::ZERO, passes_failed: false };
     let request = world.send_request(handfast_state_machine::Request::Queue(receive));
     world.step(Event::Follow);
     assert_eq!(world.response(request), Some(Err(Refusal::Unknown)));

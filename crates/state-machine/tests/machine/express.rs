@@ -55,7 +55,7 @@ fn a_waiting_receive_ends_the_lingering_and_gets_only_a_durable_message() {
             xid: None,
             queue: queue("readings"),
             wait: Duration::from_secs(9),
-            in_order: false,
+            passes_failed: false,
         };
         let request = world.send_request(Request::Queue(receive));
         assert!(is_acknowledged(&mut world, "1"));

@@ -35,7 +35,7 @@ fn prepare(world: &mut World, xid: &Xid) {
     world.send(None, "orders", "order");
     world.queues(leader::Request::Start { xid: xid.clone(), timeout: Duration::from_secs(60) }).unwrap();
     world
-        .queues(leader::Request::Receive { xid: Some(xid.clone()), queue: queue("orders"), wait, in_order: false })
+        .queues(leader::Request::Receive { xid: Some(xid.clone()), queue: queue("orders"), wait, passes_failed: false })
         .unwrap();
     world.queues(leader::Request::End { xid: xid.clone() }).unwrap();
     let voted = world.get(Request::Participant(leader::Request::Prepare { xid }));
@@ -307,7 +307,12 @@ fn abandoned_branch() -> (World, Xid) {
 }
 
 fn receive(xid: Option<&Xid>, in_order: bool) -> leader::Request {
-    leader::Request::Receive { xid: xid.cloned(), queue: queue("orders"), wait: Duration::ZERO, in_order }
+    leader::Request::Receive {
+        xid: xid.cloned(),
+        queue: queue("orders"),
+        wait: Duration::ZERO,
+        passes_failed: !in_order,
+    }
 }
 
 fn pass(world: &mut World, seconds: u64) {

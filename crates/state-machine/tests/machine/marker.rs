@@ -122,8 +122,12 @@ fn a_report_does_not_linger_while_a_receive_waits_for_its_key() {
         Ok(Response::Go { verifies: false, probe: None, check: None })
     );
     world.send_request(handfast_state_machine::Request::ReportAhead { id });
-    let next =
-        world.queues(leader::Request::Receive { xid: None, queue: queue("orders"), wait: LINGER, in_order: false });
+    let next = world.queues(leader::Request::Receive {
+        xid: None,
+        queue: queue("orders"),
+        wait: LINGER,
+        passes_failed: false,
+    });
     assert!(matches!(&next, Ok(leader::Response::Received(next)) if next.message.body == "two"), "{next:?}");
 }
 
@@ -149,7 +153,7 @@ fn q30_the_failure_of_a_delegated_batch_costs_no_attempt() {
         xid: None,
         queue: queue("orders"),
         wait: Duration::ZERO,
-        in_order: false,
+        passes_failed: false,
     });
     let Ok(leader::Response::Received(again)) = again else { panic!("{again:?}") };
     assert_eq!((again.message.attempts, again.message.abandoned), (0, 1));
@@ -240,7 +244,8 @@ fn failures(world: &mut World) -> (u32, u32) {
     world.now = world.now.after(Duration::from_secs(60));
     world.step(Event::Tick);
     world.settle();
-    let receive = leader::Request::Receive { xid: None, queue: queue("orders"), wait: Duration::ZERO, in_order: false };
+    let receive =
+        leader::Request::Receive { xid: None, queue: queue("orders"), wait: Duration::ZERO, passes_failed: false };
     match world.queues(receive) {
         Ok(leader::Response::Received(received)) => (received.message.attempts, received.message.abandoned),
         other => panic!("no order: {other:?}"),
@@ -269,7 +274,7 @@ fn p17_p22_a_purge_ends_with_what_is_given_back() {
     let purge = leader::Request::Purge { name: queue("orders"), to_dead_letter: true };
     world.send_request(handfast_state_machine::Request::Queue(purge));
     let name = handfast_protocol::QueueName::dead_letter();
-    let wait = leader::Request::Receive { xid: None, queue: name, wait: Duration::from_secs(10), in_order: false };
+    let wait = leader::Request::Receive { xid: None, queue: name, wait: Duration::from_secs(10), passes_failed: false };
     let waiting = world.send_request(handfast_state_machine::Request::Queue(wait));
     world.settle();
     assert_eq!(world.response(waiting), None);

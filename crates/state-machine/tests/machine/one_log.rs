@@ -136,7 +136,8 @@ fn p10_sends_released_in_one_entry_are_handed_out_in_their_order() {
     let name = queue("shipments");
     world.queues(leader::Request::OpenExclusive { queue: name.clone(), wait: Duration::ZERO }).unwrap();
     let reader = Some(local_branch(world.begin()));
-    let receive = leader::Request::Receive { xid: reader, queue: name, wait: Duration::from_secs(5), in_order: false };
+    let receive =
+        leader::Request::Receive { xid: reader, queue: name, wait: Duration::from_secs(5), passes_failed: false };
     let receive = world.send_request(handfast_state_machine::Request::Queue(receive));
     for id in [second, first] {
         let of = |request: &ResourceRequest| matches!(request, ResourceRequest::Commit { xid } if GlobalId::try_from(xid) == Ok(id));

@@ -66,7 +66,7 @@ fn belongings(world: &mut World, owner: UserId) -> Things {
         timeout: Duration::from_secs(60),
         queue: queue("orders"),
         wait: WAIT,
-        in_order: false,
+        passes_failed: false,
         hold: false,
     };
     let id = match world.get_as(owner, begin) {
@@ -108,7 +108,7 @@ fn of_queues(things: &Things) -> Vec<Row> {
     let orders = || queue("orders");
     let xid = || things.xid.clone();
     let send = |xid| Q::Send { xid, producer: None, messages: vec![message("orders", "x")] };
-    let receive = |xid| Q::Receive { xid, queue: orders(), wait: WAIT, in_order: false };
+    let receive = |xid| Q::Receive { xid, queue: orders(), wait: WAIT, passes_failed: false };
     let create = Q::CreateQueue { name: queue("new"), settings: Arc::default() };
     let line = Q::SendPipelined { line: 1, messages: vec![message("orders", "x")] };
     let express = Q::SendExpress { messages: vec![message("orders", "x")] };
@@ -323,7 +323,7 @@ fn of_machine(things: &Things) -> Vec<Row> {
         (
             "begin-receive",
             Given::Queue(Rights::RECEIVE_MESSAGE),
-            Request::BeginReceive { timeout, queue: queue("orders"), wait: WAIT, in_order: false, hold: false },
+            Request::BeginReceive { timeout, queue: queue("orders"), wait: WAIT, passes_failed: false, hold: false },
             Q_ONLY,
         ),
         (

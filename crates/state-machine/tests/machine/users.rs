@@ -17,7 +17,7 @@ use crate::rights::{add, grant};
 use crate::world::{World, message, queue};
 
 fn receive(wait: Duration) -> Request {
-    Request::Queue(leader::Request::Receive { xid: None, queue: queue("orders"), wait, in_order: false })
+    Request::Queue(leader::Request::Receive { xid: None, queue: queue("orders"), wait, passes_failed: false })
 }
 
 fn bodies(reply: Result<Response, Refusal>) -> Vec<String> {

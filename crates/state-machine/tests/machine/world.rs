@@ -280,7 +280,7 @@ impl World {
             xid: id.map(local_branch),
             queue: queue(name),
             wait: std::time::Duration::ZERO,
-            in_order: false,
+            passes_failed: false,
         };
         let request = self.send_request(Request::Queue(receive));
         self.settle();

@@ -115,7 +115,7 @@ fn asks() -> Vec<(&'static str, Ask)> {
                 queue: queue.clone(),
                 wait_ms: 5_000,
                 begin: None,
-                in_order: false,
+                passes_failed: false,
             }),
         ),
         (

@@ -192,7 +192,7 @@ impl World {
     }
 
     fn batch(&self) -> Batch {
-        Batch { in_order: self.order == Order::Receives, ..Batch::of(self.batch) }
+        Batch { passes_failed: self.order != Order::Receives, ..Batch::of(self.batch) }
     }
 
     fn receive_head(&mut self, at: usize) {

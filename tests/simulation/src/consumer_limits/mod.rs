@@ -111,7 +111,7 @@ impl World {
         let request = match (self.below(12), transaction) {
             (0, _) => {
                 receive.xid = None;
-                Request::Queue(leader::Request::Receive { xid: None, queue, wait, in_order: false })
+                Request::Queue(leader::Request::Receive { xid: None, queue, wait, passes_failed: false })
             }
             (1, _) if self.receives.values().all(|other| other.xid != receive.xid) => {
                 receive.is_by_position = true;
@@ -122,7 +122,7 @@ impl World {
             (2, Transaction::Local(after)) => {
                 Request::BeginAhead { after, transactions: 2, timeout: TIMEOUT, queue, batch, hold: false }
             }
-            (..5, _) => Request::Queue(leader::Request::Receive { xid: Some(xid), queue, wait, in_order: false }),
+            (..5, _) => Request::Queue(leader::Request::Receive { xid: Some(xid), queue, wait, passes_failed: false }),
             _ => {
                 receive.only = LABELS[self.below(LABELS.len())];
                 if self.model.is_keyed {

@@ -94,8 +94,12 @@ impl Ends {
     pub(crate) fn consume(&mut self) {
         let rejects = self.draw(2) == 0;
         let Some(way) = &mut self.way_back else { return };
-        let receive =
-            |xid| leader::Request::Receive { xid, queue: queue("shipments"), wait: Duration::ZERO, in_order: false };
+        let receive = |xid| leader::Request::Receive {
+            xid,
+            queue: queue("shipments"),
+            wait: Duration::ZERO,
+            passes_failed: false,
+        };
         if !rejects {
             self.berlin.queues(self.now, receive(None));
             return;

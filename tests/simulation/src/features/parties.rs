@@ -287,7 +287,12 @@ fn refuse_after_prepare(world: &mut World) {
     for request in [
         durable(vec![message(name(ORDERS))]),
         leader::Request::Start { xid: xid.clone(), timeout: Duration::ZERO },
-        leader::Request::Receive { xid: Some(xid.clone()), queue: name(ORDERS), wait: Duration::ZERO, in_order: false },
+        leader::Request::Receive {
+            xid: Some(xid.clone()),
+            queue: name(ORDERS),
+            wait: Duration::ZERO,
+            passes_failed: false,
+        },
         leader::Request::End { xid: xid.clone() },
         leader::Request::Prepare { xid: xid.clone() },
         leader::Request::Rollback { xid, blame: Some(Blame::Unknown { error: "refused".to_owned() }) },

@@ -105,7 +105,8 @@ impl Replies {
         self.xid = world.new_xid();
         world.ask(self.responder, leader::Request::Start { xid: self.xid.clone(), timeout: Duration::from_hours(9) });
         let (xid, queue) = (Some(self.xid.clone()), name(REQUESTS));
-        match world.ask(self.responder, leader::Request::Receive { xid, queue, wait: Duration::ZERO, in_order: false })
+        match world
+            .ask(self.responder, leader::Request::Receive { xid, queue, wait: Duration::ZERO, passes_failed: false })
         {
             Some(leader::Response::Received(request)) => {
                 let (queue, message) = (REQUESTS.to_owned(), Some(keyed(&request.message.properties.label)));

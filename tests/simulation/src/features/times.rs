@@ -58,7 +58,7 @@ fn once(id: String, message: NewMessage) -> leader::Request {
 }
 
 fn receive(xid: Option<Xid>) -> leader::Request {
-    leader::Request::Receive { xid, queue: name(REMINDERS), wait: Duration::ZERO, in_order: false }
+    leader::Request::Receive { xid, queue: name(REMINDERS), wait: Duration::ZERO, passes_failed: false }
 }
 
 impl Timed {

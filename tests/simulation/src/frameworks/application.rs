@@ -148,7 +148,7 @@ impl World {
                 timeout: TIMEOUT,
                 queue: names::orders(),
                 wait: Duration::ZERO,
-                in_order: false,
+                passes_failed: false,
                 hold: false,
             },
             false => Request::Coordinator(coordinator::Request::Begin { timeout: TIMEOUT }),

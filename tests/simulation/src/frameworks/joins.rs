@@ -21,8 +21,8 @@ pub fn play(seed: u64) -> Result<Reached, Violation> {
     for _ in 0..ORDERS / 2 {
         let owner = world.connect();
         let (queue, wait) = (names::orders(), Duration::ZERO);
-        let begun =
-            world.ask(owner, Request::BeginReceive { timeout: TIMEOUT, queue, wait, in_order: false, hold: false });
+        let begun = world
+            .ask(owner, Request::BeginReceive { timeout: TIMEOUT, queue, wait, passes_failed: false, hold: false });
         let Some(Response::Begun { id, received, .. }) = begun else { break };
         let (resource, marker) = (names::ledger(), EarlyMarker::Joined);
         let enlist = coordinator::Request::EnlistEarly { id, dependent: 0, resource, marker, anchor: None };

@@ -92,7 +92,7 @@ impl World {
         let (xid, connection) = (branch_of(id), ConnectionId(OPERATOR.0 + sequence));
         self.ask(connection, leader::Request::Start { xid: xid.clone(), timeout: TIMEOUT });
         let (queue, wait) = (names::orders(), Duration::ZERO);
-        let receive = leader::Request::Receive { xid: Some(xid.clone()), queue, wait, in_order: false };
+        let receive = leader::Request::Receive { xid: Some(xid.clone()), queue, wait, passes_failed: false };
         let Response::Queue(leader::Response::Received(received)) = self.ask(connection, receive) else {
             self.ask(connection, leader::Request::Rollback { xid, blame: None });
             return;

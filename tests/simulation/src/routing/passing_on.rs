@@ -288,7 +288,7 @@ impl Users {
         let received = self.ask(
             server,
             user,
-            Receive { xid: Some(xid()), queue: queue(from), wait: Duration::ZERO, in_order: false },
+            Receive { xid: Some(xid()), queue: queue(from), wait: Duration::ZERO, passes_failed: false },
         );
         if let Some(Response::Queue(leader::Response::Received(received))) = received {
             self.ask(server, user, work(xid(), *received));

@@ -83,5 +83,5 @@ fn invite() -> access::Request {
 }
 
 fn receive() -> leader::Request {
-    leader::Request::Receive { xid: None, queue: names::orders(), wait: Duration::ZERO, in_order: false }
+    leader::Request::Receive { xid: None, queue: names::orders(), wait: Duration::ZERO, passes_failed: false }
 }

@@ -83,7 +83,7 @@ impl Fixture {
     }
 
     fn receive(&mut self, branch: &str, wait: Duration) -> Vec<RequestResult> {
-        self.send_request(Request::Receive { xid: Some(xid(branch)), queue: orders(), wait, in_order: false })
+        self.send_request(Request::Receive { xid: Some(xid(branch)), queue: orders(), wait, passes_failed: false })
     }
 
     /// Receives up to `count` messages in a branch, and returns their positions.

@@ -231,7 +231,7 @@ fn p190_retries_are_spaced_and_reported_where_none_may_pass() {
     let receives = [
         ("strict", Batch::of(1)),
         ("strict", Batch::of(3)),
-        ("queue", Batch { in_order: true, ..Batch::of(1) }),
+        ("queue", Batch::of(1)),
         ("key", Batch { order_key: Some("0".into()), ..Batch::of(1) }),
     ];
     for (order, batch) in receives {
@@ -253,7 +253,7 @@ fn p190_a_later_receive_in_order_finds_the_waiting_messages_in_their_positions()
         consumer.batch.selector = selector;
         consumer.run(7, broken(0..5));
         consumer.send(1);
-        consumer.batch.in_order = true;
+        consumer.batch.passes_failed = false;
         consumer.run(2, migrated);
         assert_eq!(consumer.committed, Vec::from_iter(0..6));
     }
@@ -327,7 +327,7 @@ fn p190_nor_do_a_thousand_older_messages_with_the_same_error() {
 fn p190_an_idle_receive_in_order_releases_no_message_that_it_does_not_match() {
     let mut consumer = Consumer::with(2);
     let (wait, selector) = (Duration::from_secs(60), Some("JMSPriority > 9".parse().unwrap()));
-    let batch = Batch { selector, in_order: true, ..Batch::of(1) };
+    let batch = Batch { selector, ..Batch::of(1) };
     consumer.request(Request::Start { xid: xid("idle"), timeout: Duration::from_secs(600) });
     assert_eq!(consumer.request(Request::ReceiveMany { xid: xid("idle"), queue: orders(), wait, batch }), None);
     consumer.run(10, broken(0..1));
@@ -402,7 +402,7 @@ fn p191_only_a_conflict_counts_after_thirty_seconds() {
     let error = "the row has changed".to_owned();
     for (blame, dead_letters) in [(Blame::Conflict { error: error.clone() }, 1), (Blame::Outage { error }, 0)] {
         let mut consumer = Consumer::new(&[("max-abandoned", "3")]);
-        consumer.batch.in_order = true;
+        consumer.batch.passes_failed = false;
         consumer.send(2);
         consumer.run(30, |number| (number == 0).then(|| blame.clone()));
         assert_eq!(consumer.dead_letters(), 0);

@@ -268,7 +268,9 @@ fn parse(words: &[&str]) -> Request {
         }
         "await" => Request::AwaitReached { id: message_id(words[1]), wait },
         "producer" => Request::ShowProducer { producer: ProducerName::new(words[1]).unwrap() },
-        "receive" => Request::Receive { xid: option("in").map(xid), queue: name(1), wait, in_order: flag("in-order") },
+        "receive" => {
+            Request::Receive { xid: option("in").map(xid), queue: name(1), wait, passes_failed: flag("passing") }
+        }
         "peek" => Request::Peek {
             queue: name(1),
             after: None,
@@ -361,7 +363,7 @@ fn parse_place_or_group(words: &[&str]) -> Request {
                 bytes_max,
                 order_key,
                 selector: selector(words),
-                in_order: words.contains(&"in-order"),
+                passes_failed: words.contains(&"passing"),
                 ids_per_message: 0,
             };
             let wait = option("wait").map_or(Duration::ZERO, millis);

@@ -157,7 +157,7 @@ fn unknown(step: &Step, checker: &mut Checker) {
 
 fn request_of(step: &Step) -> Request {
     let receive =
-        |xid| leader::Request::Receive { xid, queue: queue(QUEUES[0]), wait: Duration::ZERO, in_order: false };
+        |xid| leader::Request::Receive { xid, queue: queue(QUEUES[0]), wait: Duration::ZERO, passes_failed: false };
     let send = |xid, name, body: &String| {
         let body = NewBody::Inline(Bytes::copy_from_slice(body.as_bytes()));
         let message = NewMessage {

@@ -18,21 +18,21 @@ use super::transactions::timeout_of;
 const PEEK_MAX: usize = 1000;
 
 pub fn receive(wire: v1::Receive) -> Result<Request, Malformed> {
-    let v1::Receive { transaction: within, begin, queue, wait_ms, in_order } = wire;
+    let v1::Receive { transaction: within, begin, queue, wait_ms, passes_failed } = wire;
     let wait = Duration::from_millis(wait_ms);
     Ok(match begin {
         None => Request::Queue(leader::Request::Receive {
             xid: transaction(within)?,
             queue: QueueName::to_read(queue)?,
             wait,
-            in_order,
+            passes_failed,
         }),
         Some(_) if within.is_some() => return Err(Malformed::BeginInTransaction),
         Some(begin) => Request::BeginReceive {
             timeout: timeout_of(&begin)?,
             queue: QueueName::to_read(queue)?,
             wait,
-            in_order,
+            passes_failed,
             hold: begin.hold,
         },
     })
@@ -46,7 +46,7 @@ pub fn receive_many(wire: v1::ReceiveMany) -> Result<Request, Malformed> {
         wait_ms,
         max,
         order_key,
-        in_order,
+        passes_failed,
         transactions,
         bytes_max,
         selector,
@@ -66,7 +66,7 @@ pub fn receive_many(wire: v1::ReceiveMany) -> Result<Request, Malformed> {
         return Err(Malformed::ReservedIds);
     }
     let takes_any = order_key.is_none() && selector.is_none();
-    let mut batch = Batch { order_key, selector, in_order, ids_per_message, ..Batch::of(max) };
+    let mut batch = Batch { order_key, selector, passes_failed, ids_per_message, ..Batch::of(max) };
     let transactions = transactions as usize;
     let is_ahead = (1..=PREFETCH_MAX).contains(&transactions) && wait.is_zero() && takes_any;
     Ok(match begin {

@@ -42,7 +42,7 @@ impl Worker {
         let (timeout, queue) = (self.job.timeout, self.job.from.clone());
         let request = match self.next_receive() {
             Some((batch, wait)) => Request::BeginReceiveMany { timeout, queue, wait, batch, hold: false },
-            None => Request::BeginReceive { timeout, queue, wait: CLIENT_WAIT, in_order: false, hold: false },
+            None => Request::BeginReceive { timeout, queue, wait: CLIENT_WAIT, passes_failed: false, hold: false },
         };
         self.actions.push(ClientAction::Request { server: ServerId::Queues, request });
     }
@@ -52,7 +52,7 @@ impl Worker {
         let (xid, queue) = (self.attempt().xid.clone(), self.job.from.clone());
         let request = match self.next_receive() {
             Some((batch, wait)) => leader::Request::ReceiveMany { xid, queue, wait, batch },
-            None => leader::Request::Receive { xid: Some(xid), queue, wait: CLIENT_WAIT, in_order: false },
+            None => leader::Request::Receive { xid: Some(xid), queue, wait: CLIENT_WAIT, passes_failed: false },
         };
         self.request_queues(request);
     }
@@ -78,7 +78,12 @@ impl Worker {
             let (xid, queue) = (Some(xid.clone()), self.job.from.clone());
             self.attempt_mut().has_topped_up = true;
             self.step = Step::ToppingUp;
-            return self.request_queues(leader::Request::Receive { xid, queue, wait: Duration::ZERO, in_order: false });
+            return self.request_queues(leader::Request::Receive {
+                xid,
+                queue,
+                wait: Duration::ZERO,
+                passes_failed: false,
+            });
         }
         self.singles = self.singles.saturating_sub(1);
         self.work();
