@@ -105,10 +105,6 @@ finish_conformance() {
     return "$status"
 }
 
-# The commits whose applications in tests/compatibility run through their `check`.
-# shellcheck disable=SC2034
-releases='e60f778f 4a5d36ee' frozen=$checkout/tests/compatibility
-
 # crash_test WORKER DIRECTORY: runs `handfast crash-test` with 3 kills, or at night with HANDFAST_KILLS (default 500).
 crash_test() {
     kills=3

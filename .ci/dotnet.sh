@@ -96,10 +96,6 @@ with_postgres HANDFAST_TEST_ODBC $tests test
 with_postgres HANDFAST_TEST_POSTGRES $tests test EnlistTests WorkerDatabaseTests ABadRow
 compare_guide
 (cd samples/web && DATABASE_URL=sqlite:$scratch/web.db dotnet ../../artifacts/bin/Shop/release/Shop.dll test)
-for release in $releases; do
-    "$frozen/$release/check" dotnet \
-        dotnet "$PWD/artifacts/bin/$release/release/$release.dll" "$tools/lib/libsqlite3.so.0"
-done
 finish_conformance
 conformance --worker "dotnet=$tests worker"
 crash_test "$tests messaging-crash-worker" artifacts/messaging-crash-worker

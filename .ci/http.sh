@@ -1,8 +1,7 @@
 #!/bin/sh
 # Checks that /v1/openapi.json is valid OpenAPI and that the server conforms to it. schemathesis generates valid and
 # invalid requests from it. No response may have a status of 500 or above, or differ from the description.
-# Before that, it runs earlier releases' scripts for the command line, trigger files and HTTP, then .ci/go.sh, and
-# the commands of docs/guides/http.md.
+# Before that, it runs .ci/go.sh, and the commands of docs/guides/http.md.
 # With HANDFAST_NIGHTLY, it also kills a worker that commits with its database over HTTP.
 #
 #     .ci/http.sh [REQUESTS]
@@ -11,10 +10,6 @@
 set -eu
 . "$(dirname -- "$0")/clients.sh"
 
-for release in $releases; do
-    shellcheck "$frozen/$release/check" "$frozen/$release/application.sh"
-    "$frozen/$release/check" shell "$frozen/$release/application.sh"
-done
 "$checkout/.ci/go.sh"
 
 mkdir "$scratch/guide"

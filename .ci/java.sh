@@ -70,12 +70,6 @@ cases='not (failover.py or servers.py or registered_keys.py or new_authority)'
 start_conformance --driver "$java handfast.conformance.Driver" -k "$cases"
 mvn --batch-mode --quiet --projects '!boot3-starter' surefire:test
 guide
-jars=$PWD/jms/target/handfast-jms.jar:$(cat jms/target/classpath):$(cat client/target/classpath)
-"$frozen/e60f778f/check" java java -cp "$jars" "$frozen/e60f778f/Application.java"
-# Spring reads the class files of its beans, so this application cannot run from its source.
-jars=$PWD/spring/target/handfast-spring.jar:$(cat spring/target/classpath):$jars
-javac -proc:none -cp "$jars" -d "$scratch/classes" "$frozen/4a5d36ee/Application.java"
-"$frozen/4a5d36ee/check" java java -cp "$scratch/classes:$jars" Application
 finish_conformance
 
 # The table starts several applications at once, so they leave out the libraries that slow down a start.

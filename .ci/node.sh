@@ -52,9 +52,6 @@ cached "linted-$sources${HANDFAST_NIGHTLY:+-nightly}" lint >/dev/null
 finish_conformance
 npm test
 [ -z "${HANDFAST_NIGHTLY:-}" ] || node --test build/test/nightly/*.test.js
-for release in $releases; do
-    "$frozen/$release/check" node node "$PWD/build/test/$release.js"
-done
 [ -z "${HANDFAST_NIGHTLY:-}" ] || guide
 crash_test "node '$PWD/build/test/crash-worker.js'" build/crash-test
 if [ -n "${HANDFAST_NIGHTLY:-}" ]; then

@@ -43,15 +43,14 @@ fi
 
 lint() {
     ruff "$@" --config pyproject.toml . ../c ../conformance ../java/client/src/test/python ../../examples \
-        ../../packaging ../../scripts ../../tests/e2e ../../tests/traces "$frozen/e60f778f" "$frozen/4a5d36ee"
+        ../../packaging ../../scripts ../../tests/e2e ../../tests/traces
 }
 
 lint check
 lint format --check
 mypy
 # One run of mypy cannot take two modules of the same name. With the same options, this one reuses the first's cache.
-MYPYPATH=src:../conformance mypy ../../packaging/*.py ../../packaging/wheel/*.py ../../examples/*/*.py \
-    "$frozen/4a5d36ee/application.py"
+MYPYPATH=src:../conformance mypy ../../packaging/*.py ../../packaging/wheel/*.py ../../examples/*/*.py
 # The tests often wait, so the suite runs beside them. Its drivers share the servers and databases.
 if [ $# = 0 ]; then
     # Both Python clients share their core, so asyncio repeats the cases with MariaDB or other servers only at night.

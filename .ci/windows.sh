@@ -55,15 +55,25 @@ conformance --driver "python3 '$launch' '$built/examples/rust-driver.exe'" -k "$
 cases='not (sqlite or killed_worker or group_crash)'
 conformance --worker "rust=python3 '$launch' '$built/examples/rust-worker.exe'" -k "${1:-$cases}"
 
-# The C application also calls the XA switch, where a long has 32 bits on Windows. It creates its queues with a script
-# for sh, which therefore runs before it and not through system().
-application=$frozen/e60f778f/application.c
+# The C application also calls the XA switch, where a long has 32 bits on Windows.
 cp "$built/handfast.dll" "$scratch"
-echo 'int system(const char *script) { return !script; }' |
-    x86_64-w64-mingw32-gcc -std=c99 -Wall -Wextra -Werror -I clients/c/include -o "$scratch/application.exe" \
-        "$application" "$scratch/handfast.dll" -x c -
-setup=$(sed -n 's/^ *"\(handfast [^"\\]*\).*/\1/p' "$application")
-"$frozen/e60f778f/check" c sh -ec "($setup) >/dev/null; wine '$scratch/application.exe' >crlf; tr -d '\r' <crlf"
+x86_64-w64-mingw32-gcc -std=c99 -Wall -Wextra -Werror -I clients/c/include -o "$scratch/application.exe" \
+    clients/c/tests/windows.c "$scratch/handfast.dll"
+mkdir "$scratch/c"
+(
+    cd "$scratch/c"
+    beside_server "{
+            handfast keypair create shop
+            handfast keypair create payroll
+            handfast queue create orders --retry 1ms
+            handfast queue create shipments
+            handfast queue create salaries --recipient payroll.pub
+            handfast queue create prices --topic
+            handfast subscribe prices shipments --where shop=north
+        } >/dev/null
+        wine '$scratch/application.exe'"
+    tr -d '\r' <output | diff -u "$checkout/clients/c/tests/windows.out" -
+)
 echo 'the C application has run under Wine'
 
 exe() {

@@ -10,7 +10,7 @@ permissions:
   contents: read
 
 concurrency:
-  # Every commit on main counts as a release, so none replaces another.
+  # Later versions must open the data of every commit on main, so none replaces another.
   group: push-${{ github.ref == 'refs/heads/main' && github.sha || github.ref }}
   cancel-in-progress: true
 

@@ -24,38 +24,6 @@
   </modules>
 
   <profiles>
-    <!-- Maven takes a version as exact. These modules lead a project that asks for 0.1.0 to the current jars. -->
-    <profile>
-      <id>relocations</id>
-      <activation>
-        <property><name>!handfast.noRelocations</name></property>
-      </activation>
-      <modules>
-        <module>relocations/boot-starter-0.1.1.xml</module>
-        <module>relocations/boot-starter-0.1.2.xml</module>
-        <module>relocations/boot-starter-0.1.3.xml</module>
-        <module>relocations/boot3-starter-0.1.1.xml</module>
-        <module>relocations/boot3-starter-0.1.2.xml</module>
-        <module>relocations/boot3-starter-0.1.3.xml</module>
-        <module>relocations/client-0.1.0.xml</module>
-        <module>relocations/client-0.1.1.xml</module>
-        <module>relocations/client-0.1.2.xml</module>
-        <module>relocations/client-0.1.3.xml</module>
-        <module>relocations/jms-0.1.0.xml</module>
-        <module>relocations/jms-0.1.1.xml</module>
-        <module>relocations/jms-0.1.2.xml</module>
-        <module>relocations/jms-0.1.3.xml</module>
-        <module>relocations/junit-0.1.1.xml</module>
-        <module>relocations/junit-0.1.2.xml</module>
-        <module>relocations/junit-0.1.3.xml</module>
-        <module>relocations/rar-0.1.2.xml</module>
-        <module>relocations/rar-0.1.3.xml</module>
-        <module>relocations/spring-0.1.0.xml</module>
-        <module>relocations/spring-0.1.1.xml</module>
-        <module>relocations/spring-0.1.2.xml</module>
-        <module>relocations/spring-0.1.3.xml</module>
-      </modules>
-    </profile>
     <profile>
       <id>acceptance</id>
       <modules>
@@ -183,12 +151,12 @@
       </plugins>
     </pluginManagement>
     <plugins>
-      <!-- This module has no sources of its own, and checks those of the examples and of the compatibility tests. -->
+      <!-- This module has no sources of its own, and checks those of the examples. -->
       <plugin>
         <artifactId>maven-checkstyle-plugin</artifactId>
         <inherited>false</inherited>
         <configuration>
-          <sourceDirectories>app-servers,../../examples/bank,../../tests/compatibility</sourceDirectories>
+          <sourceDirectories>app-servers,../../examples/bank</sourceDirectories>
         </configuration>
       </plugin>
     </plugins>

@@ -43,7 +43,7 @@ def serve(path: Path, **queues: dict[str, object]) -> Iterator[Handfast]:
 @pytest.fixture
 def shop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Handfast]:
     for server in serve(
-        tmp_path / "shop", orders={"order": "key", "retry": "1ms", "max_abandoned": 1_000}, shipments={}
+        tmp_path / "shop", orders={"retry": "1ms", "max_abandoned": 1_000}, shipments={}
     ):
         monkeypatch.setenv("HANDFAST_SERVER", server.url)
         yield server
@@ -81,11 +81,6 @@ def test_the_program_of_the_guide(shop: Handfast, tmp_path: Path) -> None:
     shop.run("send", "orders", "7")
     assert subprocess.check_output([build(tmp_path / "ship.c", tmp_path)], text=True) == "shipped 7\n"
     assert (bodies(shop, "orders"), bodies(shop, "shipments")) == ([], ["7"])
-
-
-def test_a_program_that_was_written_against_e60f778f_works(tmp_path: Path) -> None:
-    frozen = HERE.parents[2] / "tests/compatibility/e60f778f"
-    subprocess.run([frozen / "check", "c", build(frozen / "application.c", tmp_path)], check=True)
 
 
 @pytest.mark.usefixtures("shop")

@@ -5,7 +5,6 @@ mod alert_rules;
 mod archive;
 mod backup;
 mod browser;
-mod compatibility;
 mod connections;
 mod dead_letter;
 mod definitions;

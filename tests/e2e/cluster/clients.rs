@@ -1,7 +1,6 @@
 //! Each kind of client handles its messages once and in order while leaders are killed.
 
 use std::io::{BufRead, BufReader, Write};
-use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -233,14 +232,9 @@ fn nightly_a_cluster_of_coordinators_over_two_queue_managers_and_postgresql() {
 }
 
 #[test]
-fn older_clients_work_at_a_follower() {
+fn version_1_of_the_protocol_works_at_a_follower() {
     let cluster = Cluster::start();
     let follower = cluster[cluster.follower()].url();
-    let (directory, script) = (tempfile::tempdir().unwrap(), "tests/compatibility/61d1deb/curl.sh");
-    let run = Run::of(Command::new(std::path::absolute(script).unwrap()).arg(&follower).current_dir(&directory));
-    assert_eq!(run.done(), include_str!("../../compatibility/61d1deb/curl.out"));
-
-    // Version 1 of the protocol, over gRPC.
     cluster.run(&["queue", "create", "old"]).ok();
     Runtime::new().unwrap().block_on(async {
         let mut session = Session::open(follower).await;
@@ -250,46 +244,4 @@ fn older_clients_work_at_a_follower() {
         assert!(matches!(answer, Answer::Sent(_)), "{answer:?}");
     });
     assert_eq!(cluster.run(&["receive", "old"]).ok().trim_end(), "17");
-}
-
-/// Builds an application with the client library of commit 609fac4, which it takes from the repository's history.
-fn build_with_client_of_609fac4() -> PathBuf {
-    let checkout = Path::new(env!("CARGO_TARGET_TMPDIR")).join("609fac4");
-    std::fs::create_dir_all(checkout.join("client/src/bin")).unwrap();
-    Run::of(Command::new("git").args(["archive", "609fac4", "--output"]).arg(checkout.join("source.tar"))).done();
-    Run::of(Command::new("tar").args(["-xf", "source.tar"]).current_dir(&checkout)).done();
-    std::fs::copy("tests/compatibility/609fac4/mover.rs", checkout.join("client/src/bin/mover.rs")).unwrap();
-    let mut cargo = Command::new(env!("CARGO"));
-    cargo.args(["build", "--locked", "--package", "handfast-client", "--bin", "mover", "--target-dir", "target"]);
-    // On a busy host the build takes longer than the harness allows a command.
-    assert!(cargo.env("CARGO_PROFILE_DEV_OPT_LEVEL", "0").current_dir(&checkout).status().unwrap().success());
-    checkout.join("target/debug/mover")
-}
-
-#[test]
-#[ignore = "nightly: it builds an older release"]
-fn nightly_the_client_of_609fac4_works_at_a_follower_and_outlasts_the_leader() {
-    let program = build_with_client_of_609fac4();
-    let mut cluster = Cluster::start();
-    let (leader, follower) = (cluster.leader(), cluster.follower());
-    let mut mover = Command::new(program);
-    let mut mover = mover.arg(cluster[follower].url()).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-    let (mut input, mut output) = (mover.stdin.take().unwrap(), BufReader::new(mover.stdout.take().unwrap()).lines());
-    // The large body is stored apart from its message, and travels in parts.
-    let bodies = ["first".to_owned(), "x".repeat(3 << 20), "after the failover".to_owned()];
-    for body in &bodies {
-        if body.starts_with("after") {
-            cluster[leader].kill();
-            cluster.leader();
-            let other = 3 - leader - follower;
-            cluster.until("the client's member follows", || {
-                cluster.run(&["member", "lead", &super::name(other)]).code == Some(0)
-            });
-        }
-        writeln!(input, "{body}").unwrap();
-        assert_eq!(output.next().expect("the mover has ended").unwrap(), body.len().to_string());
-    }
-    drop(input);
-    assert!(mover.wait().unwrap().success());
-    assert!(drain(&Runtime::new().unwrap(), &cluster.url(), "shipments") == bodies);
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::{fs, io};
 
 /// Directories whose contents are generated or must never be edited.
-const SKIPPED: [&str; 8] = [".git", ".venv", "corpus", "dist", "node_modules", "target", "upgrades", "compatibility"];
+const SKIPPED: [&str; 7] = [".git", ".venv", "corpus", "dist", "node_modules", "target", "upgrades"];
 
 /// Every file and directory by its path relative to the root. Directories and binary files have an empty text.
 #[derive(Debug, Clone, Default)]

@@ -1,5 +1,4 @@
-/* A program that was written against commit e60f778f. It has to go on working, so this file is never changed.
- * It prints results as numbers, because programs that are already compiled contain those. */
+/* The application that .ci/windows.sh runs under Wine. Its output must equal windows.out. */
 #include <handfast.h>
 #include <handfast_xa.h>
 #include <inttypes.h>
@@ -147,12 +146,6 @@ static void branches(void) {
 }
 
 int main(void) {
-    OK(system("set -e; exec >/dev/null\n"
-              "handfast queue create orders --order key --retry 1ms\n"
-              "handfast queue create shipments\n"
-              "handfast queue create salaries --recipient payroll.pub\n"
-              "handfast queue create prices --topic\n"
-              "handfast subscribe prices shipments --where shop=north"));
     OK(hf_connect(NULL, &hf));
     properties();
     batches();
