@@ -12,11 +12,11 @@ pub fn check(bytes: &[u8]) {
     assert!(legacy_identity(bytes).ok().flatten().is_none_or(|identity| identity.len() == bytes.len()));
     assert!(!has_decimal_header(bytes).unwrap_or(false) || bytes.contains(&b'D'));
 
-    let Ok(first) = from_amqp(&Bytes::copy_from_slice(bytes)) else { return };
+    let Ok(first) = from_amqp(&Bytes::copy_from_slice(bytes), false) else { return };
     let id = MessageId { manager: Default::default(), ordinal: 1 };
     let sent =
         to_amqp(id, &first.properties, first.order_key.as_deref(), &first.body, None).expect("it came from AMQP");
-    let second = from_amqp(&sent).expect("we encoded it");
+    let second = from_amqp(&sent, false).expect("we encoded it");
     assert_eq!((&second.body, &second.order_key), (&first.body, &first.order_key));
     let [first, second] = [first, second].map(|message| {
         let mut properties = message.properties;

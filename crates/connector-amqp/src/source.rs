@@ -167,7 +167,7 @@ impl Consumer {
         while let Some(delivery) = next {
             bytes += delivery.content.len();
             self.unsettled.push_back(delivery.is_complete.then_some(delivery.id));
-            batch.push(incoming(broker, delivery));
+            batch.push(incoming(broker, delivery, self.is_rabbitmq));
             next = if batch.len() < FETCH_MESSAGES_MAX && bytes < FETCH_BYTES_MAX { self.arrived()? } else { None };
         }
         // A quorum queue puts returned messages behind those that were returned before, so the link must hold all of
@@ -226,12 +226,12 @@ impl Consumer {
     }
 }
 
-fn incoming(broker: &Broker, Delivery { content: bytes, piece, .. }: Delivery) -> Incoming {
+fn incoming(broker: &Broker, Delivery { content: bytes, piece, .. }: Delivery, is_rabbitmq: bool) -> Incoming {
     let (fault, once) = match piece {
         Some(number) => {
             (format!("it has more than {BODY_BYTES_MAX} bytes; this is piece {number} of its encoding"), None)
         }
-        None => match from_amqp(&bytes) {
+        None => match from_amqp(&bytes, is_rabbitmq) {
             Ok(inbound) => return mapped(broker, inbound, Original { bytes, ..Original::default() }),
             Err(error) => {
                 let once = identity(&bytes).map(|parts| broker.once_id(&[], &parts));

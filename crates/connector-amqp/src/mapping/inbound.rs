@@ -24,6 +24,8 @@ pub struct Inbound {
     pub deliveries: u32,
     /// False also if the broker does not say.
     pub is_first_delivery: bool,
+    /// A valid `group-id`, also if it is no order key.
+    group_id: Option<String>,
     /// The encoded annotations, and the fields and application properties that were not mapped in full.
     details: Vec<u8>,
 }
@@ -43,7 +45,7 @@ impl Inbound {
 
     fn parts<'i>(&'i self, ignored: &[&str], details: &'i [u8]) -> Vec<&'i [u8]> {
         let Properties { label, correlation_id, extension, .. } = &self.properties;
-        let key = self.order_key.as_deref().unwrap_or_default();
+        let key = self.group_id.as_deref().unwrap_or_default();
         let mut content = vec![&self.body[..], label.as_bytes(), &correlation_id[..], key.as_bytes()];
         // The headers of annotations follow that of the body.
         let headers = extension.split_inclusive(|(name, _)| name == BODY_HEADER).take(1).flatten();
@@ -55,7 +57,7 @@ impl Inbound {
 }
 
 /// Each step removes from the sections what it has mapped. What remains goes into one header.
-pub fn from_amqp(message: &Bytes) -> Result<Inbound, Malformed> {
+pub fn from_amqp(message: &Bytes, is_rabbitmq: bool) -> Result<Inbound, Malformed> {
     let mut rest = Sections::parse(message)?;
     let (body, kind) = match rest.body()? {
         Body::Text(text) => (message.slice_ref(text), "text"),
@@ -72,7 +74,10 @@ pub fn from_amqp(message: &Bytes) -> Result<Inbound, Malformed> {
     let fields = &mut rest.properties;
     // Some libraries send an empty id for none. Taking it for an id would drop messages with equal bodies.
     let id = fields.message_id.as_ref().filter(|id| !id_bytes(id).is_empty()).map(serde_amqp::to_vec).transpose()?;
-    let order_key = fields.group_id.take_if(|key| check_order_key(key.as_str()).is_ok());
+    // RabbitMQ turns the `app_id` of AMQP 0-9-1 into the `group-id`. That conversion sets none of these fields.
+    let may_be_app_id =
+        is_rabbitmq && fields.group_sequence.is_none() && fields.to.is_none() && fields.subject.is_none();
+    let group_id = fields.group_id.take_if(|key| check_order_key(key.as_str()).is_ok());
     let mut properties = Properties {
         label: take_label(fields),
         correlation_id: take_correlation_id(&mut fields.correlation_id),
@@ -86,6 +91,8 @@ pub fn from_amqp(message: &Bytes) -> Result<Inbound, Malformed> {
     let deliveries = annotations::deliveries(&rest.annotations).max(header.delivery_count);
     annotations::retain_stable(&mut rest.annotations);
     let details = details(&rest)?;
+    let order_key = group_id.clone().filter(|_| !may_be_app_id);
+    rest.properties.group_id = rest.properties.group_id.take().or(group_id.clone().filter(|_| may_be_app_id));
     if !annotations::is_signed(&properties) {
         annotations::add_headers(&mut rest.annotations, &mut properties);
     }
@@ -93,7 +100,8 @@ pub fn from_amqp(message: &Bytes) -> Result<Inbound, Malformed> {
     if !rest.is_empty() {
         properties.extension.push((REST_HEADER.to_owned(), rest.into()));
     }
-    Ok(Inbound { properties, body, order_key, id, deliveries, is_first_delivery: header.first_acquirer, details })
+    let is_first_delivery = header.first_acquirer;
+    Ok(Inbound { properties, body, order_key, id, deliveries, is_first_delivery, group_id, details })
 }
 
 fn details(rest: &Sections<'_>) -> Result<Vec<u8>, Malformed> {

@@ -30,6 +30,10 @@ pub fn to_amqp(
     fields.message_id.get_or_insert_with(|| format!("ID:{id}").into());
     fields.group_id = key.map(str::to_owned).or(fields.group_id.take());
     fields.to = to.or(fields.to.take());
+    if key.is_some() && fields.to.is_none() && fields.subject.is_none() {
+        // Otherwise the key would pass for an `app_id` when the message comes back from RabbitMQ.
+        fields.group_sequence.get_or_insert(0);
+    }
     // RabbitMQ refuses a message that names another user than the connection's.
     fields.user_id = None;
 

@@ -42,7 +42,7 @@ fn with(properties: Properties) -> Amqp {
 }
 
 fn inbound(message: &Amqp) -> Inbound {
-    from_amqp(&serde_amqp::to_vec(&Serializable(message)).unwrap().into()).unwrap()
+    from_amqp(&serde_amqp::to_vec(&Serializable(message)).unwrap().into(), false).unwrap()
 }
 
 fn outbound(properties: &handfast_protocol::Properties, key: Option<&str>, body: &[u8]) -> Amqp {
@@ -77,7 +77,7 @@ fn text_and_bytes_are_decoded_and_leave_as_one_data_section() {
         assert_eq!(sent.body, data(&[expected.as_bytes()]));
         assert_eq!(sent.properties.unwrap().content_type.is_some(), kind == "text");
     }
-    assert_eq!(from_amqp(&Bytes::new()).unwrap().body, "");
+    assert_eq!(from_amqp(&Bytes::new(), false).unwrap().body, "");
 }
 
 #[test]
@@ -107,6 +107,18 @@ fn ids_keep_their_types() {
     }
     assert_eq!(inbound(&Message { properties: None, ..plain() }).id, None);
     assert_eq!(inbound(&with(Properties { message_id: Some(String::new().into()), ..Properties::default() })).id, None);
+}
+
+#[test]
+fn the_app_id_of_rabbitmq_is_no_order_key() {
+    let from_rabbitmq = |message: &Amqp| from_amqp(&serde_amqp::to_vec(&Serializable(message)).unwrap().into(), true);
+    let converted = with(Properties { group_id: Some("shop".to_owned()), ..Properties::default() });
+    let mapped = from_rabbitmq(&converted).unwrap();
+    assert_eq!((&mapped.order_key, mapped.content()), (&None, inbound(&converted).content()));
+    assert_eq!(outbound(&mapped.properties, None, &mapped.body), converted);
+
+    let with_key = outbound(&handfast_protocol::Properties::default(), Some("ann"), b"lamp");
+    assert_eq!(from_rabbitmq(&with_key).unwrap().order_key.as_deref(), Some("ann"));
 }
 
 #[test]
@@ -196,7 +208,8 @@ fn strings_that_are_not_utf8_keep_their_bytes() {
     let text = || "~~".to_owned();
     let fields = Properties::builder().message_id(text()).correlation_id(text()).group_id(text()).build();
     let encoded = serde_amqp::to_vec(&Serializable(with(fields))).unwrap();
-    let mapped = from_amqp(&encoded.iter().map(|byte| if *byte == b'~' { 0xfe } else { *byte }).collect()).unwrap();
+    let mapped =
+        from_amqp(&encoded.iter().map(|byte| if *byte == b'~' { 0xfe } else { *byte }).collect(), false).unwrap();
     assert_eq!(mapped.properties.correlation_id, &b"\xfe\xfe"[..]);
     assert_eq!((mapped.id.unwrap(), mapped.order_key.unwrap()), (b"\xa0\x02\xfe\xfe".into(), "%FE%FE".into()));
 }
@@ -216,7 +229,7 @@ fn malformed_messages_are_refused() {
     let wrong: [&[u8]; 4] =
         [b"lamp", b"\0\x53\x79\x40", b"\0\x53\x77\x40\0\x53\x70\x45", b"\0\x53\x75\xa0\0\0\x53\x77\x40"];
     for bytes in wrong {
-        assert!(from_amqp(&bytes.into()).is_err(), "{bytes:x?}");
+        assert!(from_amqp(&bytes.into(), false).is_err(), "{bytes:x?}");
     }
     let extension = vec![(REST_HEADER.to_owned(), Bytes::from("lamp"))];
     assert!(to_amqp(ID, &handfast_protocol::Properties { extension, ..Default::default() }, None, b"", None).is_err());
