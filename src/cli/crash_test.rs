@@ -84,7 +84,7 @@ pub struct Args {
     /// Shell command that crashes and restarts the database; runs as often as processes are killed
     #[arg(long, value_name = "COMMAND")]
     crash_database: Option<String>,
-    /// Number of concurrent transactions of the trigger; with 1, message order is also checked
+    /// Number of concurrent transactions of the trigger or program; with 1, message order is also checked
     #[arg(long, value_name = "N", default_value_t = 1)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=i64::from(WORKERS_MAX)))]
     workers: u16,

@@ -8,6 +8,7 @@ use handfast_crash_test::demo::{KillPlan, LedgerChoice, OrderSource, OwnSql, Set
 use handfast_crash_test::draw_seed;
 use handfast_drivers::databases::DatabaseLocation;
 use handfast_protocol::limits::RECEIVE_MESSAGES_MAX;
+use handfast_trigger::runner::WORKERS_MAX;
 
 use super::database::by_url;
 use super::output::print_report;
@@ -20,6 +21,9 @@ use super::{CommandError, Ended, Options};
 Imports orders into a queue and moves them to a database with a trigger, while the server, the importer, the trigger \
 and a temporary PostgreSQL server (if used) are killed with SIGKILL. An audit then compares the input file with the \
 database and the queues. Exit code 1 means that they do not match.
+
+The queues have default settings. Four workers process the sample, whose customers are the order keys, and ten of its \
+orders fail at first. The audit checks the order of each key, or with one worker that of all orders.
 
 The demo needs only this binary. Its server uses a separate port and a temporary directory in TMPDIR, which is \
 removed afterwards.
@@ -68,6 +72,12 @@ pub struct Args {
     /// Maximum number of orders in one transaction of the trigger [default: a hundredth of the orders, at most 100]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=RECEIVE_MESSAGES_MAX as i64))]
     batch: Option<u16>,
+    /// Column whose value is the order key [default: customer in the sample, unless --statement is given]
+    #[arg(long, value_name = "COLUMN")]
+    key: Option<String>,
+    /// Number of concurrent transactions of the trigger; more than one needs a key [default: 4 with a key, or else 1]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=i64::from(WORKERS_MAX)))]
+    workers: Option<u16>,
     /// Number of kills, spread over the run
     #[arg(long, value_name = "N", default_value_t = 9)]
     kills: u32,
@@ -114,6 +124,13 @@ impl Args {
             None => std::env::current_exe(),
         };
         let own_sql = self.audit.map(|audit| OwnSql { create: self.create, statements: self.statement, audit });
+        let is_built_in = self.csv.is_none() && own_sql.is_none();
+        let key = self.key.or_else(|| is_built_in.then(|| "customer".to_owned()));
+        let workers = self.workers.unwrap_or(if key.is_some() { 4 } else { 1 });
+        if workers > 1 && key.is_none() {
+            let problem = "several workers keep only the order of each key; name its column with --key";
+            return Err(CommandError::Demo(DemoError::msg(problem)));
+        }
         let seconds = self.kill_for.map(Duration::from_secs);
         Ok(Settings {
             orders: self.csv.map_or(OrderSource::Sample { rows: self.rows }, OrderSource::Csv),
@@ -127,6 +144,9 @@ impl Args {
             two_phase: self.two_phase,
             own_sql,
             batch: self.batch,
+            key,
+            workers,
+            has_failures: is_built_in,
             kills: seconds.map_or(KillPlan::Count(self.kills), KillPlan::For),
             seed: self.seed.unwrap_or_else(draw_seed),
             keep: self.keep,

@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use handfast_checker::history::{Event, EventKind, Expectations, Fact, Finding, History, Op};
 use handfast_client::{Handfast, QueueSettings};
-use handfast_protocol::{Order, QueueName, ResourceName};
+use handfast_protocol::{QueueName, ResourceName};
 use handfast_trigger::TriggerFile;
 use tokio::sync::{mpsc, watch};
 
@@ -286,11 +286,8 @@ impl Run {
         let settings = QueueSettings { max_attempts, max_abandoned };
         handfast.create_queue(self.trigger.queue.as_str(), settings).await?;
         if self.settings.batch > 1 || self.settings.keys.is_some() || self.stream.is_some() {
-            let order = if self.settings.keys.is_some() { Order::Key } else { Order::Queue };
-            let retry = SHORT_RETRY.parse().expect("it is a delay");
-            handfast
-                .set_queue(self.trigger.queue.as_str(), handfast_client::Settings::new().order(order).retry(retry))
-                .await?;
+            let retry = handfast_client::Settings::new().retry(SHORT_RETRY.parse().expect("it is a delay"));
+            handfast.set_queue(self.trigger.queue.as_str(), retry).await?;
         }
         if self.settings.journal {
             let journal = handfast_client::Settings::new().journal(JOURNAL_AGE);
@@ -353,12 +350,7 @@ impl Run {
             ["A1", "A3", "A4", "A6", "A7", "A9", "A13", "A14", "A16"].into_iter().chain(is_keyed.then_some("A41"));
         Expectations {
             plan: format!("crash-test, seed {}", self.settings.seed),
-            // A trigger with one worker reads its queue exclusively. A custom worker might not.
-            ordered: if self.settings.workers == 1 && self.settings.worker.is_none() && !is_keyed {
-                names(&self.queues())
-            } else {
-                Vec::new()
-            },
+            ordered: if self.settings.workers == 1 && !is_keyed { names(&self.queues()) } else { Vec::new() },
             keyed: if is_keyed { vec![self.trigger.queue.to_string()] } else { Vec::new() },
             drained: names(std::slice::from_ref(&self.trigger.queue)),
             starts_within: Some(STARTS_WITHIN.as_micros() as u64),

@@ -18,7 +18,7 @@ pub struct Settings {
     pub two_phase: bool,
     /// The text of a dialect file, for a database behind ODBC.
     pub dialect: Option<String>,
-    /// The number of concurrent transactions. With one worker, ordering is strict and is checked.
+    /// The number of concurrent transactions. With one worker, the order of all messages is checked.
     pub workers: u16,
     /// The most messages in one transaction of the built-in trigger.
     pub batch: u16,

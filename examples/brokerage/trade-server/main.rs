@@ -41,7 +41,7 @@ async fn main() -> Result<()> {
         traders: TrustedKeys::read("traders")?,
         keys: [PrivateKey::read("broker.key")?],
     };
-    // The queue is ordered by key, so no two workers have trades of the same account.
+    // The account is the order key, so no two workers have trades of the same account.
     join_all((0..WORKERS).map(|_| server.work())).await;
     Ok(())
 }

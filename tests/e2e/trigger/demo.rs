@@ -46,8 +46,9 @@ fn audit(args: &[&str]) -> Value {
 fn every_order_is_there_once_whatever_is_killed() {
     let mariadb = sized(false, true).then(|| MariadbServer::start(&[]).unwrap());
     let url = mariadb.as_ref().map(MariadbServer::url).unwrap_or_default();
-    let modes: [&[&str]; 4] = [&[], &["--postgres"], &["--postgres", "--two-phase"], &["--database", &url]];
-    for mode in modes.into_iter().take(sized(2, 4)) {
+    let modes: [&[&str]; 5] =
+        [&[], &["--postgres"], &["--workers", "1"], &["--postgres", "--two-phase"], &["--database", &url]];
+    for mode in modes.into_iter().take(sized(3, 5)) {
         let found = audit(&[mode, &["--rows", "200", "--kills", "9"]].concat());
         let killed = found["kills"].as_object().unwrap();
         assert_eq!(killed.values().map(|count| count.as_u64().unwrap()).sum::<u64>(), 9, "{found}");
@@ -55,6 +56,7 @@ fn every_order_is_there_once_whatever_is_killed() {
             ("orders", 200),
             ("rows", 200),
             ("sent", 200),
+            ("retried", 10),
             ("lost", 0),
             ("duplicated", 0),
             ("out_of_order", 0),

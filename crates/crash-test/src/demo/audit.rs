@@ -1,6 +1,6 @@
 //! Compares the final contents of the database and the queues with the input file.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use anyhow::Context;
@@ -35,8 +35,10 @@ pub struct Audit {
     pub lost: usize,
     /// Duplicate rows and messages, and those that match no order.
     pub duplicated: usize,
-    /// Rows and messages that come after one of a later line.
+    /// Rows and messages that come after one of a later line. With several workers, only those of one key count.
     pub out_of_order: usize,
+    /// Orders that the demo has made fail at first.
+    pub retried: usize,
     pub sum_column: Option<String>,
     /// The sum in the database.
     pub sum: String,
@@ -67,6 +69,7 @@ pub struct Found {
 #[derive(Debug)]
 pub struct RunStats {
     pub kills: Kills,
+    pub retried: usize,
     pub seed: u64,
     pub seconds: f64,
     pub seconds_to_settle: f64,
@@ -93,19 +96,23 @@ async fn lines_in(handfast: &Handfast, queue: &str) -> anyhow::Result<Vec<u64>> 
         let Some(last) = page.last() else { return Ok(lines) };
         after = Some(last.place);
         for message in &page {
-            let body: Value = serde_json::from_slice(&handfast.peeked_body(message).await?)?;
-            lines.push(body[LINE].as_u64().with_context(|| format!("a message in {queue} has no line number"))?);
+            let line = line_of(&handfast.peeked_body(message).await?);
+            lines.push(line.with_context(|| format!("a message in {queue} has no line number"))?);
         }
     }
+}
+
+pub fn line_of(body: &[u8]) -> Option<u64> {
+    serde_json::from_slice::<Value>(body).ok()?[LINE].as_u64()
 }
 
 impl Audit {
     pub fn new(orders: &Orders, found: &Found, stats: &RunStats) -> anyhow::Result<Audit> {
         let written: Vec<u64> = found.rows.iter().map(|(line, _)| *line).collect();
-        let compared = Comparison::new(&orders.lines, &found.dead_letters, [&written, &found.sent]);
+        let compared = Comparison::new(&orders.lines, &orders.keys, &found.dead_letters, [&written, &found.sent]);
         let sum = sum_of(found, orders)?;
         let sum_expected = sum_expected(orders, &found.dead_letters)?;
-        let RunStats { kills, seed, seconds, seconds_to_settle } = *stats;
+        let RunStats { kills, retried, seed, seconds, seconds_to_settle } = *stats;
         let Comparison { lost, duplicated, out_of_order } = compared;
         let wrong = lost + duplicated + out_of_order + found.in_doubt + found.left;
         Ok(Audit {
@@ -118,6 +125,7 @@ impl Audit {
             lost,
             duplicated,
             out_of_order,
+            retried,
             sum_column: orders.sum_column.clone(),
             sum: sum.to_string(),
             sum_expected: sum_expected.to_string(),
@@ -145,6 +153,7 @@ impl Audit {
             ("orders in the file", self.orders),
             ("rows in the database", self.rows),
             ("messages forwarded", self.sent),
+            ("failed and retried", self.retried),
             ("lost", self.lost),
             ("duplicated", self.duplicated),
             ("out of order", self.out_of_order),
@@ -195,17 +204,19 @@ struct Comparison {
 
 impl Comparison {
     /// Every order must either be dead-lettered once, or appear exactly once and in order in each of the `places`.
-    fn new(expected: &[u64], dead: &[u64], places: [&[u64]; 2]) -> Comparison {
+    /// Lines with different `keys` have no order.
+    fn new(expected: &[u64], keys: &BTreeMap<u64, String>, dead: &[u64], places: [&[u64]; 2]) -> Comparison {
         let mut compared = Comparison::default();
         let mut left: BTreeSet<u64> = expected.iter().copied().collect();
         compared.duplicated += dead.iter().filter(|line| !left.remove(line)).count();
         let mut lost = BTreeSet::new();
         for place in places {
-            let (mut missing, mut furthest) = (left.clone(), 0);
+            let (mut missing, mut furthest) = (left.clone(), BTreeMap::new());
             for line in place {
+                let furthest = furthest.entry(keys.get(line)).or_insert(0);
                 compared.duplicated += usize::from(!missing.remove(line));
-                compared.out_of_order += usize::from(*line < furthest);
-                furthest = furthest.max(*line);
+                compared.out_of_order += usize::from(line < furthest);
+                *furthest = *line.max(furthest);
             }
             lost.append(&mut missing);
         }
@@ -235,7 +246,15 @@ mod tests {
         ];
         for ([dead, rows, sent], [lost, duplicated, out_of_order]) in table {
             let expected = Comparison { lost, duplicated, out_of_order };
-            assert_eq!(Comparison::new(all, dead, [rows, sent]), expected, "{dead:?} {rows:?} {sent:?}");
+            let compared = Comparison::new(all, &BTreeMap::new(), dead, [rows, sent]);
+            assert_eq!(compared, expected, "{dead:?} {rows:?} {sent:?}");
         }
+    }
+
+    #[test]
+    fn only_lines_of_one_key_have_an_order() {
+        let keys = [(2, "ann"), (3, "bob"), (5, "ann")].map(|(line, key)| (line, key.to_owned())).into();
+        let out_of_order = |rows: &[u64]| Comparison::new(&[2, 3, 5], &keys, &[], [rows, &[2, 3, 5]]).out_of_order;
+        assert_eq!([out_of_order(&[3, 2, 5]), out_of_order(&[5, 2, 3])], [0, 1]);
     }
 }

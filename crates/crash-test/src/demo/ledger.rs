@@ -14,6 +14,13 @@ use crate::demo::settings::{LINE, LedgerChoice, Settings};
 /// A database that was killed has to answer within this time.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// The number of orders that fail at first.
+const FAILING: usize = 10;
+
+/// Violates a primary key for an order that is still listed in `blocked_orders`.
+pub const FAIL_IF_BLOCKED: &str =
+    "insert into blocked_orders select handfast_line from blocked_orders where handfast_line = :handfast_line";
+
 pub enum Ledger {
     Sqlite {
         path: PathBuf,
@@ -80,12 +87,24 @@ impl Ledger {
     /// twice, and the audit finds it.
     pub async fn create(&self, settings: &Settings, orders: &Orders) -> anyhow::Result<()> {
         let own = settings.own_sql.as_ref();
-        let statements = own.map_or_else(|| vec![self.table(orders)], |own| own.create.clone());
+        let mut statements = own.map_or_else(|| vec![self.table(orders)], |own| own.create.clone());
+        if settings.has_failures {
+            let blocked = orders.lines.chunks(orders.lines.len().div_ceil(FAILING));
+            let rows: Vec<String> = blocked.map(|lines| format!("({})", lines[lines.len() / 2])).collect();
+            statements.push(format!("create table blocked_orders ({LINE} bigint primary key)"));
+            statements.push(format!("insert into blocked_orders values {}", rows.join(", ")));
+        }
         let mut database = self.connect_admin().await?;
         for sql in statements {
             database.run(&sql).await.with_context(|| sql.clone())?;
         }
         Ok(())
+    }
+
+    /// Lets the next try of this order succeed.
+    pub async fn unblock(&self, line: u64) -> anyhow::Result<()> {
+        let sql = format!("delete from blocked_orders where {LINE} = {line}");
+        self.connect_admin().await?.run(&sql).await.context(sql)
     }
 
     fn table(&self, orders: &Orders) -> String {

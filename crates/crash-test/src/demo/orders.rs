@@ -1,5 +1,6 @@
 //! Reads the demo's input: the user's CSV file or a generated sample.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{BufReader, BufWriter, Write};
 use std::path::{Path, PathBuf};
@@ -18,6 +19,8 @@ pub struct Orders {
     pub columns: Vec<String>,
     /// The line number at which each row starts, in order. It identifies the order.
     pub lines: Vec<u64>,
+    /// The key of each line, if several workers keep only the order of keys.
+    pub keys: BTreeMap<u64, String>,
     pub sum_column: Option<String>,
     /// The value that each row adds to the sum: zero if the field is empty.
     pub terms: Vec<Decimal>,
@@ -36,7 +39,8 @@ impl Orders {
         };
         let file = File::open(&path).with_context(|| format!("cannot read {}", path.display()))?;
         let rows = CsvRows::new(BufReader::new(file), Some(LINE)).with_context(|| path.display().to_string())?;
-        let mut orders = Orders { path, columns: Vec::new(), lines: Vec::new(), sum_column: None, terms: Vec::new() };
+        let (columns, lines, terms) = Default::default();
+        let mut orders = Orders { path, columns, lines, keys: BTreeMap::new(), sum_column: None, terms };
         for row in rows {
             let row = row.with_context(|| orders.path.display().to_string())?;
             let body: Map<String, Value> = serde_json::from_slice(&row.body)?;
@@ -45,6 +49,10 @@ impl Orders {
                 orders.sum_column = sum_column(settings, &orders.columns)?;
             }
             orders.lines.push(row.line);
+            if let Some(column) = &settings.key {
+                let key = body.get(column).with_context(|| format!("--key {column}: the file has no such column"))?;
+                orders.keys.extend((settings.workers > 1).then(|| (row.line, key.to_string())));
+            }
             orders.take_term(settings, row.line, &body)?;
         }
         if orders.lines.is_empty() {

@@ -8,7 +8,7 @@ use serde::Serialize;
 use tokio::process::Child;
 
 use crate::demo::ledger::Ledger;
-use crate::demo::settings::LINE;
+use crate::demo::settings::{LINE, Settings};
 
 /// The number of kills of each process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize)]
@@ -42,11 +42,14 @@ pub struct Processes {
     trigger: Option<Child>,
     /// Whether the trigger ends when the queue is empty. It may not do that before the import has ended.
     until_empty: bool,
+    key: Option<String>,
+    workers: String,
 }
 
 impl Processes {
-    pub fn new(program: Launcher) -> Processes {
-        Processes { program, kills: Kills::default(), server: None, import: None, trigger: None, until_empty: false }
+    pub fn new(program: Launcher, settings: &Settings) -> Processes {
+        let (key, workers, kills) = (settings.key.clone(), settings.workers.to_string(), Kills::default());
+        Processes { program, kills, server: None, import: None, trigger: None, until_empty: false, key, workers }
     }
 
     pub async fn serve(&mut self) -> anyhow::Result<()> {
@@ -129,16 +132,17 @@ impl Processes {
     }
 
     fn start_import(&mut self, orders: &Path) -> anyhow::Result<()> {
-        let args = ["send", "orders", "--csv", "--line-key", LINE, "--producer", "main-job", "--batch", "50"];
+        let mut args = vec!["send", "orders", "--csv", "--line-key", LINE, "--producer", "main-job", "--batch", "50"];
+        args.extend(self.key.iter().flat_map(|column| ["--key-from", column]));
         self.import = Some(self.program.start("import", &args, Some(File::open(orders)?))?);
         Ok(())
     }
 
     fn start_trigger(&mut self) -> anyhow::Result<()> {
         self.until_empty = self.import.is_none();
-        let args = ["trigger", "run", "trigger.toml", "--until-empty"];
-        let args = if self.until_empty { &args[..] } else { &args[..3] };
-        self.trigger = Some(self.program.start("trigger", args, None)?);
+        let mut args = vec!["trigger", "run", "trigger.toml", "--workers", &self.workers];
+        args.extend(self.until_empty.then_some("--until-empty"));
+        self.trigger = Some(self.program.start("trigger", &args, None)?);
         Ok(())
     }
 }

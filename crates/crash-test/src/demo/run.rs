@@ -1,5 +1,6 @@
 //! Drives one demo run, from an empty directory to the audit.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -9,9 +10,9 @@ use anyhow::{anyhow, bail};
 use handfast_client::{Handfast, QueueSettings, TransactionFilter};
 use tokio::time::timeout;
 
-use crate::demo::audit::{Audit, Found, RunStats};
+use crate::demo::audit::{Audit, Found, RunStats, line_of};
 use crate::demo::kill_schedule::{KILL_POLL_INTERVAL, KillSchedule, Seen, batch_for};
-use crate::demo::ledger::Ledger;
+use crate::demo::ledger::{FAIL_IF_BLOCKED, Ledger};
 use crate::demo::orders::Orders;
 use crate::demo::processes::Processes;
 use crate::demo::run_directory::RunDirectory;
@@ -20,6 +21,9 @@ use crate::demo::settings::{LINE, Settings};
 /// Ctrl-C signals all processes at once, so a child may exit before this process sees the signal. The signal arrives
 /// within this time.
 const SIGNAL_WITHIN: Duration = Duration::from_millis(200);
+
+/// A failed order keeps its position, so it reaches the head of the queue while the others are consumed.
+const FAILED_AMONG_FIRST: u32 = 20;
 
 /// The progress of a demo run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,7 +43,7 @@ pub async fn run(
 ) -> anyhow::Result<Audit> {
     tokio::pin!(stopped);
     let directory = RunDirectory::new(settings.keep.as_deref())?;
-    let mut processes = Processes::new(Launcher::new(&settings.program, directory.path()));
+    let mut processes = Processes::new(Launcher::new(&settings.program, directory.path()), settings);
     let work = work(settings, directory.path(), &mut processes, on_progress);
     let mut worked = tokio::select! {
         biased;
@@ -86,11 +90,11 @@ async fn work(
 
     let began = Instant::now();
     processes.begin(&orders.path)?;
-    process_orders(settings, &orders, &handfast, processes, &mut ledger, on_progress).await?;
+    let retried = process_orders(settings, &orders, &handfast, processes, &mut ledger, on_progress).await?;
     let seconds = began.elapsed().as_secs_f64();
     let seconds_to_settle = settle(&handfast).await?;
     let found = Found::read(&handfast, ledger.rows(settings, &orders).await?).await?;
-    let stats = RunStats { kills: processes.kills, seed: settings.seed, seconds, seconds_to_settle };
+    let stats = RunStats { kills: processes.kills, retried, seed: settings.seed, seconds, seconds_to_settle };
     Audit::new(&orders, &found, &stats)
 }
 
@@ -102,7 +106,8 @@ fn trigger_file(settings: &Settings, orders: &Orders, ledger: &Ledger) -> String
             names.map(|name| (ledger.quoted(name), format!(":\"{}\"", name.replace('"', "\"\"")))).unzip();
         vec![format!("insert into orders ({}) values ({})", columns.join(", "), values.join(", "))]
     };
-    let statements = settings.own_sql.as_ref().map_or_else(insert, |own| own.statements.clone());
+    let mut statements = settings.own_sql.as_ref().map_or_else(insert, |own| own.statements.clone());
+    statements.extend(settings.has_failures.then(|| FAIL_IF_BLOCKED.to_owned()));
     let statements: Vec<String> = statements.iter().map(|sql| toml::Value::from(sql.as_str()).to_string()).collect();
     let batch = settings.batch.map_or_else(|| batch_for(orders.lines.len()), usize::from);
     format!(
@@ -112,7 +117,7 @@ fn trigger_file(settings: &Settings, orders: &Orders, ledger: &Ledger) -> String
     )
 }
 
-/// Kills processes until every order is sent, received, written and sent on.
+/// Kills processes until every order is sent, received, written and sent on. Returns how many have failed at first.
 async fn process_orders(
     settings: &Settings,
     orders: &Orders,
@@ -120,7 +125,8 @@ async fn process_orders(
     processes: &mut Processes,
     ledger: &mut Ledger,
     on_progress: impl Fn(Progress),
-) -> anyhow::Result<()> {
+) -> anyhow::Result<usize> {
+    let mut retried = BTreeSet::new();
     let count = orders.lines.len() as u64;
     let mut schedule = KillSchedule::new(settings.kills, settings.seed, count);
     let (mut seen, mut moved_at) = (Seen::default(), Instant::now());
@@ -134,6 +140,13 @@ async fn process_orders(
                 processes.program.tail("trigger")
             );
         }
+        if settings.has_failures {
+            for line in failed_lines(handfast).await.unwrap_or_default() {
+                if retried.insert(line) {
+                    ledger.unblock(line).await?;
+                }
+            }
+        }
         on_progress(Progress { done: seen.done, orders: count, kills: processes.kills.total() });
         if let Some((victim, pause)) = schedule.due(processes, seen, ledger.is_private()) {
             tokio::time::sleep(pause).await;
@@ -142,7 +155,18 @@ async fn process_orders(
         }
         tokio::time::sleep(KILL_POLL_INTERVAL).await;
     }
-    Ok(())
+    Ok(retried.len())
+}
+
+/// Returns the orders that the database has refused, or `None` while the server does not respond.
+async fn failed_lines(handfast: &Handfast) -> Option<Vec<u64>> {
+    let ask = async {
+        handfast.queue_details("orders").await.ok()?.retrying?;
+        let page = handfast.peek("orders", None, FAILED_AMONG_FIRST, u32::MAX).await.ok()?;
+        let failed = page.iter().filter(|peeked| peeked.message.attempts > 0);
+        failed.map(|peeked| line_of(&peeked.message.body)).collect()
+    };
+    timeout(Duration::from_secs(1), ask).await.ok().flatten()
 }
 
 /// Reads the queue lengths, or returns `None` while the server does not respond.

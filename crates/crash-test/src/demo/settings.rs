@@ -20,6 +20,12 @@ pub struct Settings {
     pub own_sql: Option<OwnSql>,
     /// The most orders in one transaction of the trigger. Without it, the number of orders decides.
     pub batch: Option<u16>,
+    /// The column whose value is the order key.
+    pub key: Option<String>,
+    /// With one worker, the audit checks the order of all rows, and otherwise that of each key.
+    pub workers: u16,
+    /// Some orders fail until the demo has seen their failure. It needs the demo's own table.
+    pub has_failures: bool,
     pub kills: KillPlan,
     /// Chooses the process that is killed, and the moment.
     pub seed: u64,
