@@ -44,7 +44,7 @@ caFingerprint: ""
 #     key: trigger-key    the key of existingSecret that has the key of the trigger's user
 #     tokenAudience: ""   in place of a key, the trigger shows a token of its service account with this audience
 #     serviceAccount: ""  the name of an existing service account; default: that of the members
-#     replicas: 1         more than one replica or worker keeps the order only in a queue with `--order`
+#     replicas: 1         more than one replica or worker keeps only the order of each key
 #     workers: 1
 #     env: {}             further variables, such as OTEL_EXPORTER_OTLP_ENDPOINT
 #     envSecret: ""       a Secret with further variables, such as that of a password_env
