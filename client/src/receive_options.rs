@@ -62,7 +62,7 @@ impl ReceiveOptions {
     }
 
     /// Receives only messages of this key. In a queue with [`Order::Correlation`](crate::Order::Correlation), the key is
-    /// the correlation id. A queue that is not keyed refuses the receive.
+    /// the correlation id. A queue in strict order refuses the receive.
     #[must_use]
     pub fn key(self, key: impl AsRef<[u8]>) -> ReceiveOptions {
         ReceiveOptions { key: Some(Bytes::copy_from_slice(key.as_ref())), ..self }

@@ -98,8 +98,8 @@ impl SendOptions {
         SendOptions { deliver, ..self }
     }
 
-    /// Sets the key of the messages, of 1 to 128 bytes. In a queue with [`Order::Key`](crate::Order::Key), only one
-    /// transaction at a time holds messages of a key, in commit order. Other queues store the key and ignore it.
+    /// Sets the key of the messages, of 1 to 128 bytes. Only one transaction at a time holds messages of a key, in
+    /// commit order.
     #[must_use]
     pub fn key(self, key: impl Into<String>) -> SendOptions {
         SendOptions { keys: Keys::All(key.into()), ..self }

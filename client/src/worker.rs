@@ -31,6 +31,7 @@ mod policy;
 mod progress;
 mod running;
 mod signals;
+mod waiting;
 
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -55,6 +56,7 @@ use self::progress::Progress;
 pub use self::progress::Summary;
 use self::running::Running;
 pub(crate) use self::signals::Signals;
+use self::waiting::Waiting;
 use crate::{Handfast, Received};
 
 /// A set of handlers. Dropping the future of a running worker cancels its handlers, and rolls their transactions back.
@@ -120,16 +122,19 @@ impl Worker {
 
     /// Runs until `stop` completes, and lets the handlers finish. It waits out any outage.
     pub async fn run_until(&self, stop: impl Future) -> Result<(), WorkerError> {
-        self.supervise(false, stop).await.map(drop)
+        self.supervise(None, stop).await.map(drop)
     }
 
-    /// Runs until no handler finds a message, for tests and batch jobs. It does not wait for messages that are delayed,
-    /// or locked by other consumers, and fails with [`WorkerError::Outage`] instead of waiting for an outage to end.
+    /// Runs until no handler finds a message, for tests and batch jobs. It waits for a retry only if other messages
+    /// wait behind it, and not for messages that other consumers have locked. It fails with [`WorkerError::Outage`]
+    /// instead of waiting for an outage to end, and if a message has waited behind a failed one for two minutes.
     pub async fn run_until_empty(&self) -> Result<Summary, WorkerError> {
-        self.supervise(true, std::future::pending::<()>()).await
+        let waiting = Waiting::new(self.handfast.clone(), self.handlers.clone());
+        self.supervise(Some(Arc::new(waiting)), std::future::pending::<()>()).await
     }
 
-    async fn supervise(&self, until_empty: bool, stop: impl Future) -> Result<Summary, WorkerError> {
+    /// With `until_empty`, the run ends once all consumers are idle, and it finds no waiting message.
+    async fn supervise(&self, until_empty: Option<Arc<Waiting>>, stop: impl Future) -> Result<Summary, WorkerError> {
         self.validate()?;
         let tasks = |handler: &Arc<Handler>| handler.concurrency.min(self.concurrency_max);
         let count = self.handlers.iter().map(tasks).sum();
@@ -143,7 +148,7 @@ impl Worker {
                 handler: Arc::clone(handler),
                 size,
                 progress: progress.clone(),
-                until_empty,
+                until_empty: until_empty.clone(),
                 queue: handler.queue.as_str().into(),
                 hook: self.hooks.first().cloned(),
                 running: running.clone(),

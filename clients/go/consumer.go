@@ -21,11 +21,14 @@ type consumerGroup struct {
 	// results gets one value for each unit of Concurrency. goroutines also counts the consumers that were replaced.
 	results    chan<- error
 	goroutines *sync.WaitGroup
-	// waiting lets only one of the idle consumers keep a receive open at the server.
-	waiting sync.Mutex
+	// turns has a value for each idle consumer that keeps a receive open at the server.
+	turns chan struct{}
 	// hasDelayed is set once the server has delayed a message.
 	hasDelayed atomic.Bool
 }
+
+// idleReceivesMax lets one receive wait for a failed message, while the other passes it for all further consumers.
+const idleReceivesMax = 2
 
 var errReplaced = errors.New("another consumer has taken this one's place")
 
@@ -53,8 +56,10 @@ func (g *consumerGroup) consume(ctx context.Context) error {
 			message = batch[0].ID
 			g.idle.begun.Add(1)
 			ids, err = g.worker.deliver(ctx, g.handler, tx, batch, func() {
-				isReplaced = true
-				g.start(ctx)
+				// The successor of a lone consumer would pass the messages.
+				if isReplaced = g.handler.Concurrency > 1; isReplaced {
+					g.start(ctx)
+				}
 			})
 			if errors.Is(err, errDelayed) {
 				g.hasDelayed.Store(true)
@@ -71,7 +76,8 @@ func (g *consumerGroup) consume(ctx context.Context) error {
 		case isReplaced:
 			log.Warn("messages have waited for their earlier run", "messages", ids, "error", err)
 			return errReplaced
-		case tx == nil && (isMalformed(err) || Code(err) == "NOT_HERE"), errors.Is(err, errStuck), next.failsWorker:
+		case tx == nil && (isMalformed(err) || Code(err) == "NOT_HERE"), errors.Is(err, errStuck), next.failsWorker,
+			errors.Is(err, errHeldUp):
 			return fmt.Errorf("the handler of %q: %w", g.handler.queue, err)
 		case ended == endingOutage:
 			log.Warn("cannot handle messages for now", "error", err)
@@ -100,8 +106,8 @@ func endingOf(err error, hasMessages bool) ending {
 // parallel. It stops the worker if that runs until its queues are empty, and they are.
 func (g *consumerGroup) receive(ctx context.Context, isBusy bool) (*Tx, []Received, error) {
 	if !isBusy {
-		g.waiting.Lock()
-		defer g.waiting.Unlock()
+		g.turns <- struct{}{}
+		defer func() { <-g.turns }()
 	}
 	if ctx.Err() != nil {
 		return nil, nil, nil
@@ -112,7 +118,11 @@ func (g *consumerGroup) receive(ctx context.Context, isBusy bool) (*Tx, []Receiv
 	}
 	tx, batch, err := g.worker.client.receive(g.handler, wait)
 	if g.untilEmpty && tx == nil && err == nil && g.idle.noteEmpty(g.index, ended) {
-		g.stop(nil)
+		var isWaiting bool
+		isWaiting, err = g.idle.waiting.hasAny(g.worker)
+		if err == nil && !isWaiting && g.idle.noteEmpty(g.index, ended) {
+			g.stop(nil)
+		}
 	}
 	return tx, batch, err
 }
@@ -124,6 +134,7 @@ type idleness struct {
 	begun, ended atomic.Int64
 	// emptyBefore has, for each handler, the number of the call that was next when its queue was last found empty.
 	emptyBefore []atomic.Int64
+	waiting     waitingMessages
 }
 
 // noteEmpty records a receive without a message, before which so many calls had ended. It tells whether all queues are

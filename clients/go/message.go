@@ -13,7 +13,7 @@ type Message struct {
 	Body []byte
 	// Label describes the message to an operator.
 	Label string
-	// OrderKey keeps the messages of one key in order, in a queue that is ordered by key.
+	// OrderKey keeps the messages of one key in order.
 	OrderKey string
 	// Headers has the last value of a name that the sender has repeated.
 	Headers map[string]string

@@ -47,7 +47,8 @@ func NewWorker(client *Client) *Worker {
 func (w *Worker) Run(ctx context.Context) error { return w.run(ctx, false) }
 
 // RunUntilEmpty is like [Worker.Run], but stops when no handler has had a message for two seconds. Five failed receives
-// or outages in a row end it with the last error, as do 15 seconds of errors of the schema.
+// or outages in a row end it with the last error, as do 15 seconds of errors of the schema. It goes on while messages
+// wait behind a failed one, and fails if one has waited for two minutes.
 func (w *Worker) RunUntilEmpty(ctx context.Context) error { return w.run(ctx, true) }
 
 func (w *Worker) run(ctx context.Context, untilEmpty bool) error {
@@ -66,7 +67,7 @@ func (w *Worker) run(ctx context.Context, untilEmpty bool) error {
 	var goroutines sync.WaitGroup
 	for index, h := range w.handlers {
 		group := &consumerGroup{worker: w, handler: h, index: index, idle: idle, untilEmpty: untilEmpty, stop: stop,
-			results: results, goroutines: &goroutines}
+			results: results, goroutines: &goroutines, turns: make(chan struct{}, idleReceivesMax)}
 		for range h.Concurrency {
 			group.start(ctx)
 		}

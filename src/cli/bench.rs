@@ -90,7 +90,7 @@ enum Action {
     },
     /// Measure transactions that receive from one queue and send to another
     Transfer {
-        /// Spread the messages over N order keys, and receive them from a queue with --order key
+        /// Spread the messages over N order keys
         #[arg(long, value_name = "N")]
         keys: Option<NonZeroU64>,
         #[command(flatten)]

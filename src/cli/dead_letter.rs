@@ -53,7 +53,7 @@ enum Action {
     },
     /// Return dead letters to their source queues
     ///
-    /// A returned message joins the end of the queue, behind the other messages of its order key.
+    /// A returned message takes its old position, ahead of later messages. With --to, it joins the end of that queue.
     Return {
         /// IDs of the dead letters or of their outbox rows; they are returned atomically
         #[arg(required_unless_present_any = ["all", "group"], value_name = "ID", value_parser = letter_id)]

@@ -43,7 +43,7 @@ pub struct InputArgs {
     /// Number of lines to skip before the header row
     #[arg(long, value_name = "LINES", requires = "csv", default_value_t = 0, hide_default_value = true)]
     skip: u64,
-    /// Order key; a queue with --order key delivers the messages of each key in order
+    /// Order key; the messages of one key are processed in order
     #[arg(long, value_name = "KEY", value_parser = order_key)]
     key: Option<String>,
     /// Take each message's order key from this CSV column or JSON member, such as customer.id

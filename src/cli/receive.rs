@@ -52,7 +52,7 @@ pub struct Args {
     /// How long to wait for each message, such as 5s
     #[arg(long, value_name = "TIME", default_value = "0s", value_parser = parse_duration)]
     wait: Duration,
-    /// Receive only messages with this order key, from a queue that is ordered by key
+    /// Receive only messages with this order key
     #[arg(long, value_name = "KEY", value_parser = order_key)]
     key: Option<String>,
     /// Receive only messages that match this JMS selector

@@ -50,7 +50,7 @@ pub struct Args {
     /// Reject a body that is not JSON
     #[arg(long)]
     json: bool,
-    /// Order key; a queue with --order key delivers the messages of each key in order
+    /// Order key; the messages of one key are processed in order
     #[arg(long, value_name = "KEY", value_parser = order_key)]
     key: Option<String>,
     /// Delay delivery by this duration

@@ -56,7 +56,7 @@ then share now(), SET LOCAL, deferred constraints and NOTIFY. A bad message cost
 
 With a backlog, a worker begins up to `prefetch` transactions ahead (0 to 64, default: 64). Each still commits by itself.
 
-A single worker preserves message order. In a queue with --order key, several workers preserve the order of each key. \
+A single worker preserves message order. Several workers preserve the order of each key. \
 [send] passes the key on; key = \":customer\" there sets a new one.
 
 With [reply], the trigger replies to each message that has a response queue: with the first row of the last statement \
@@ -104,8 +104,7 @@ struct RunArgs {
     /// server or in the database
     #[arg(long)]
     until_empty: bool,
-    /// Number of concurrent transactions for each queue; more than one preserves order only within each key of a
-    /// keyed queue
+    /// Number of concurrent transactions for each queue; more than one preserves order only within each key
     #[arg(long, value_name = "N", default_value_t = 1)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=i64::from(WORKERS_MAX)))]
     workers: u16,

@@ -36,9 +36,9 @@ fn the_command_line_peeks_and_receives_what_matches() {
 
     let malformed = server.run(&["receive", "orders", "--selector", "amount != 5"]);
     assert!(malformed.refused(2).contains("at character 8: write <>"), "{}", malformed.stderr);
-    server.run_line("queue create keyed --order key").done();
-    let keyed = server.run(&["receive", "keyed", "--selector", "amount > 5"]);
-    assert!(keyed.refused(1).contains("its only selector is JMSXGroupID"), "{}", keyed.stderr);
+    server.run_line("queue create ledger --order strict").done();
+    let strict = server.run(&["receive", "ledger", "--selector", "amount > 5"]);
+    assert!(strict.refused(1).contains("strict"), "{}", strict.stderr);
 }
 
 #[test]

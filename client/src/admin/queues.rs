@@ -128,7 +128,7 @@ impl Handfast {
         self.only(expect_response!(self.session, answer, Queues, "queues")?.queues, "queues").map(QueueDetails::from)
     }
 
-    /// Lists up to `limit` keys of a keyed queue, in the order of their first messages. With `blocked`, keys whose first
+    /// Lists up to `limit` keys of a queue, in the order of their first messages. With `blocked`, keys whose first
     /// message can be received are omitted. `after` is the [`KeyPage::next`] of the previous page.
     pub async fn keys(
         &self,

@@ -1,4 +1,4 @@
-//! The keys of a keyed queue.
+//! The keys of a queue.
 
 use bytes::Bytes;
 use handfast_protocol::Timestamp;

@@ -14,6 +14,7 @@ use super::policy::{Action, Ending, GroupSize, Work, next_action, next_group_siz
 use super::progress::{Attempt, Progress};
 use super::running::Running;
 use super::signals::Signals;
+use super::waiting::Waiting;
 use super::{Handler, WorkerError};
 use crate::limits::{
     HANDLER_GRACE, UNDECIDED_AWAITED_FOR, WORKER_WAIT, WORKER_WAIT_AFTER_DELAY, WORKER_WAIT_UNTIL_EMPTY,
@@ -27,7 +28,7 @@ pub(super) struct Consumer {
     pub handler: Arc<Handler>,
     pub size: Option<watch::Sender<GroupSize>>,
     pub progress: watch::Sender<Progress>,
-    pub until_empty: bool,
+    pub until_empty: Option<Arc<Waiting>>,
     pub queue: Arc<str>,
     pub hook: Option<Hook>,
     pub running: Running,
@@ -65,10 +66,14 @@ impl Consumer {
         let (mut wait_until_empty, mut delayed_since) = (WORKER_WAIT_UNTIL_EMPTY, None);
         while !self.progress.borrow().is_stopping {
             let round = self.progress.borrow().round;
-            let wait = if self.until_empty { wait_until_empty } else { WORKER_WAIT };
+            let wait = if self.until_empty.is_some() { wait_until_empty } else { WORKER_WAIT };
             let attempt = self.attempt(&mut unsettled, wait).await?;
-            if self.until_empty {
+            if let Some(waiting) = &self.until_empty {
                 self.progress.send_modify(|progress| progress.record(self.number, round, &attempt));
+                if self.progress.borrow().is_idle(round) {
+                    let is_waiting = Box::pin(waiting.has_any()).await?;
+                    self.progress.send_modify(|progress| progress.conclude(round, is_waiting));
+                }
             }
             let message = unsettled.as_ref().map(|last| last.message);
             let is_other_message = std::mem::replace(&mut last_message, message) != message;
@@ -84,7 +89,7 @@ impl Consumer {
                 }
             };
             let last = action;
-            action = next_action(last, ending, self.until_empty);
+            action = next_action(last, ending, self.until_empty.is_some());
             match (action, ending) {
                 (Action::Fail, _) => return Err(WorkerError::Outage { queue: queue.clone(), error }),
                 (Action::Pause { pause, .. }, _) => {

@@ -1,11 +1,14 @@
 //! What `TestServer::drain` needs of a worker.
 
+use std::sync::Arc;
+
 use handfast_db::with_causes;
 use handfast_protocol::Selector;
 use tokio::sync::watch;
 
 use super::error::{HandlerResult, Verdict};
 use super::hook::Hook;
+use super::waiting::Waiting;
 use super::{Next, Worker};
 use crate::limits::DRAIN_DELIVERIES_MAX;
 use crate::{Handfast, Received};
@@ -63,7 +66,9 @@ impl Worker {
                 None => next,
             }
         });
-        let ended = worker.supervise(true, async { drop(seen.wait_for(Option::is_some).await) }).await;
+        // The drain ends the retry delays between its rounds, so a round waits for no queue.
+        let waiting = Some(Arc::new(Waiting::new(self.handfast.clone(), Vec::new())));
+        let ended = worker.supervise(waiting, async { drop(seen.wait_for(Option::is_some).await) }).await;
         let other = ended.map_or_else(|error| Some(error.to_string()), |summary| summary.error);
         seen.borrow().clone().or(other).map_or(Ok(()), Err)
     }

@@ -47,12 +47,11 @@ impl Progress {
         Progress { consumers, ..Progress::default() }
     }
 
-    /// Records an attempt that began in `round`, and stops the worker once all consumers are idle.
+    /// Records an attempt that began in `round`.
     pub fn record(&mut self, consumer: usize, round: u64, attempt: &Attempt) {
         match attempt {
             Attempt::Empty => {
                 self.idle.extend((round == self.round).then_some(consumer));
-                self.is_stopping |= self.idle.len() == self.consumers;
                 return;
             }
             Attempt::Committed(messages) => self.summary.committed += messages,
@@ -62,6 +61,23 @@ impl Progress {
                 self.summary.error.get_or_insert_with(|| error.clone());
             }
         }
+        self.next_round();
+    }
+
+    /// Whether `round` is the current one, and no consumer has found a message in it.
+    pub fn is_idle(&self, round: u64) -> bool {
+        round == self.round && self.idle.len() == self.consumers
+    }
+
+    /// Stops the worker after an idle `round`, unless messages wait behind a failed one or a transaction has ended.
+    pub fn conclude(&mut self, round: u64, is_waiting: bool) {
+        if is_waiting {
+            self.next_round();
+        }
+        self.is_stopping |= self.is_idle(round);
+    }
+
+    fn next_round(&mut self) {
         self.round += 1;
         self.idle.clear();
     }
@@ -77,8 +93,8 @@ mod tests {
         progress.record(0, 0, &Attempt::Committed(1));
         progress.record(1, 0, &Attempt::Empty);
         progress.record(0, 1, &Attempt::Empty);
-        assert!(!progress.is_stopping);
+        assert!(!progress.is_idle(1));
         progress.record(1, 1, &Attempt::Empty);
-        assert!(progress.is_stopping);
+        assert!(progress.is_idle(1));
     }
 }

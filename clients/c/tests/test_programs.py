@@ -42,9 +42,7 @@ def serve(path: Path, **queues: dict[str, object]) -> Iterator[Handfast]:
 
 @pytest.fixture
 def shop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Handfast]:
-    for server in serve(
-        tmp_path / "shop", orders={"retry": "1ms", "max_abandoned": 1_000}, shipments={}
-    ):
+    for server in serve(tmp_path / "shop", orders={"retry": "1ms", "max_abandoned": 1_000}, shipments={}):
         monkeypatch.setenv("HANDFAST_SERVER", server.url)
         yield server
 

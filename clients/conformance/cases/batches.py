@@ -26,7 +26,7 @@ def test_every_kind_of_send_keeps_its_key(hf: Handle, queue: Queue) -> None:
 
 
 def test_a_held_key_blocks_no_other(hf: Handle, queues: Queues) -> None:
-    queue, first, second = queues(order="key"), hf.begin(), hf.begin()
+    queue, first, second = queues(), hf.begin(), hf.begin()
     hf.send(queue, *keyed("a1", "a2", "b1", "a3", "b2"))
     assert first.receive_text(queue) == "a1"
     assert texts(second.poll(queue, max=100)) == ["b1", "b2"]
@@ -38,7 +38,7 @@ def test_a_held_key_blocks_no_other(hf: Handle, queues: Queues) -> None:
 
 
 def test_a_receive_by_key_passes_over_other_keys(hf: Handle, queues: Queues) -> None:
-    queue, replies, plain, tx = queues(order="key"), queues(order="correlation"), queues(), hf.begin()
+    queue, replies, strict, tx = queues(), queues(order="correlation"), queues(order="strict"), hf.begin()
     hf.send(queue, *keyed("a1", "b1", "c1", "b2", "b3"))
     hf.send(replies, *(message(body, correlation_id=encode(body)) for body in ("other", "mine")))
     assert tx.receive_text(queue, key="b") == "b1"
@@ -46,8 +46,8 @@ def test_a_receive_by_key_passes_over_other_keys(hf: Handle, queues: Queues) -> 
     assert tx.receive_text(replies, key="mine") == "mine"
     tx.commit()
     assert (queue.texts(), replies.texts()) == (["a1", "c1"], ["other"])
-    with fails("refused", retryable=False, text="key"):
-        hf.begin().poll(plain, key="a")
+    with fails("refused", retryable=False, text="strict"):
+        hf.begin().poll(strict, key="a")
 
 
 def test_a_batch_waits_for_one_message_and_takes_up_to_its_limit(hf: Handle, queue: Queue) -> None:

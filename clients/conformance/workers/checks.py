@@ -74,16 +74,31 @@ def starts_no_other(job: Job) -> None:
 
 
 def frees_slot(job: Job) -> None:
-    """The only consumer handles another message while the redelivery waits for its earlier run."""
+    """Both consumers handle other messages while the redelivery waits for its earlier run."""
     call = job.call()
     call.await_cancellation()
     time.sleep(OBSERVED_FOR)
-    job.put("second")
-    job.call("second").end("return")
+    job.put("second", "third")
+    for other in [job.call("second"), job.call("third")]:
+        other.end("return")
     call.end("return")
     job.call().end("return")
     job.assert_committed()
     assert job.dead.texts() == []
+
+
+def awaits_earlier_run(job: Job) -> None:
+    """A lone consumer starts no other message while the redelivery waits for its earlier run."""
+    call = job.call()
+    job.put("second")
+    call.await_cancellation()
+    time.sleep(2 * OBSERVED_FOR)
+    assert not job.is_called("second")
+    call.end("return")
+    for name in ("first", "second"):
+        assert job.next_called("second", "first") == name
+        job.call(name).end("return")
+    job.assert_committed()
 
 
 def reports_hang(job: Job) -> None:
@@ -175,6 +190,65 @@ def fails_at_delayed(job: Job) -> None:
                 job.program.calls(job.body(name)).get(timeout=0.1).end(command)
     assert job.program.exit_code() != 0
     assert job.queue.texts() == [job.body("first")]
+
+
+def _delay_retries(job: Job, delay: str) -> None:
+    job.server.run("queue", "set", job.queue.name, "--retry", delay)
+
+
+def keeps_order(job: Job) -> None:
+    """No message passes one that waits after an error, a refused value or `RetryAfter`."""
+    names = ["first", *(f"m{number}" for number in range(1, 8))]
+    _delay_retries(job, "300ms")
+    job.put(*names[1:])
+    for name in names:
+        if name == "m4":
+            for command in ("fail busy", "fail busy", "sql insert into booking values ('bad')", "retry 300"):
+                assert job.next_called(*names) == name
+                job.work(name).end(command)
+        assert job.next_called(*names) == name
+        job.work(name).end("return")
+    job.assert_committed(*names)
+
+
+def passes_beside(job: Job) -> None:
+    """One consumer waits for the failed message, and the two others work at the same time."""
+    _delay_retries(job, "20s")
+    for _ in ("the first retry comes at once", "the second waits"):
+        job.call().end("fail busy")
+    eventually(lambda: job.queue.counts() == [(0, 2)])
+    job.put("second", "third")
+    calls = [job.call("second"), job.call("third")]
+    assert not job.is_called()
+    for call in calls:
+        call.end("return")
+    job.server.run("queue", "retry", job.queue.name)
+    job.call().end("return")
+    job.assert_committed()
+
+
+def outlasts_retry(job: Job) -> None:
+    """The run goes on while a message waits behind a failed one, for longer than any receive waits."""
+    call = job.call()
+    _delay_retries(job, "3s")
+    job.put("second")
+    call.end("fail busy")
+    for command in ("fail busy", "retry 3000", "return"):
+        assert job.next_called("first", "second") == "first"
+        job.call().end(command)
+    job.call("second").end("return")
+    assert job.program.exit_code() == 0
+    assert job.queue.texts() == []
+
+
+def fails_when_held_up(job: Job) -> None:
+    """The run ends with an error when a message has waited for two minutes."""
+    call = job.call()
+    job.put("second")
+    call.end("retry 3600000")
+    assert job.program.process.wait(180) != 0
+    assert "has waited behind a failed one" in job.program.log.read_text()
+    assert job.queue.counts() == [(0, 0), (0, 0)]
 
 
 def names_other_way(job: Job) -> None:

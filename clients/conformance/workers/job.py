@@ -109,8 +109,8 @@ class Job:
         return f"{self.queue}/{name}"
 
     def put(self, *names: str) -> None:
-        """Sends the messages at once. In a keyed queue, they have one key."""
-        key = {"key": "customer"} if self.setup.order == "key" else {}
+        """Sends the messages at once."""
+        key = {"key": self.setup.key} if self.setup.key else {}
         messages = [{"body": self.body(name), **key} for name in names]
         self.server.request("POST", f"/v1/queues/{self.queue}/messages", messages)
 

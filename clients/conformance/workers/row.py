@@ -28,6 +28,8 @@ class Setup(NamedTuple):
     has_second_handler: bool = False
     """The queue of the sends has a handler too, with the default timeout. `until_empty` implies it."""
     order: str = "queue"
+    key: str | None = None
+    """The order key of all messages."""
     max_active: int | None = None
     failures: int = 1
     """The limit of both counters. At 1, the reason of the dead letter shows which of them has counted."""

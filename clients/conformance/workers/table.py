@@ -6,6 +6,8 @@ The keywords of a row are its intended differences: `language="reason"` leaves t
 
 from __future__ import annotations
 
+from private_servers import IS_NIGHTLY
+
 from . import checks, errors, groups
 from .errors import abandoned, attempt, outage, postponed, rejected
 from .groups import orders_sends, splits
@@ -30,9 +32,14 @@ GAPS: dict[str, list[Differs]] = {}
 DROPPED = "a cancelled handler is dropped, and so cannot go on"
 LIVENESS = "the process also serves requests, so the starter only reports it as broken, and its platform ends it"
 TWO_HANDLERS = Setup(modes=("none",), own="process", timeout=5, order="strict", has_second_handler=True)
+REDELIVERED = Setup(modes=("none",), timeout=15, failures=2)
+UNTIL_EMPTY = Setup(own="process", until_empty=True, failures=9)
+PREFETCH = Setup(modes=("join",), own="process", failures=9, variables=(("WORKER_PREFETCH", "8"),))
+# For a row that takes minutes.
+NIGHTLY_MODES = ("none",) if IS_NIGHTLY else ()
 
 GROUP = Setup(commit_every=6)
-STRICT, KEYED = GROUP._replace(order="strict"), GROUP._replace(order="key")
+STRICT, KEYED = GROUP._replace(order="strict"), GROUP._replace(key="customer")
 JOINED = GROUP._replace(modes=("join",))
 OWN = JOINED._replace(own="process")
 
@@ -54,8 +61,7 @@ NO_SAVEPOINTS = Differs("the client's own drivers refuse them", modes=("join",))
 # A row without a setup runs only at PostgreSQL.
 # fmt: off
 ERRORS = [
-    Row("migration",              errors.waits_for_migration,
-        spring="JMS promises one consumer its messages in order, so none passes (Q31)"),
+    Row("migration",              errors.waits_for_migration, Setup(order="key")),
     Row("pause in an outage",     errors.pauses),
 
     Row("check violation",        attempt(f"sql {VIOLATION}"), ALL),
@@ -135,7 +141,7 @@ ERRORS = [
 ]
 
 LIFECYCLE = [
-    Row("undecided transaction",  checks.goes_on,         Setup(modes=("within",), own="server"),
+    Row("undecided transaction",  checks.goes_on,         Setup(modes=("within",), own="server", order="key"),
         go="each consumer waits for its own outcome",
         spring="JMS promises one consumer its messages in order, and this one may yet return (Q31)"),
     Row("killed worker",          checks.returns_message, Setup(own="process", failures=2)),
@@ -153,8 +159,10 @@ LIFECYCLE = [
     Row("timeout",                checks.counts_timeout,  Setup(timeout=10)),
     Row("earlier run hangs",      checks.starts_no_other, Setup(modes=("none",), timeout=5, concurrency=2, failures=2),
         rust=DROPPED),
-    Row("waiting redelivery",     checks.frees_slot,      Setup(modes=("none",), timeout=15, failures=2),
+    Row("waiting redelivery",     checks.frees_slot,      REDELIVERED._replace(concurrency=2),
         rust=DROPPED, spring="a listener that hangs keeps its consumer's thread"),
+    Row("lone redelivery",        checks.awaits_earlier_run, REDELIVERED,
+        rust=DROPPED),
     Row("hook of a hung call",    checks.reports_hang,    Setup(modes=("none",), timeout=5),
         spring="an interceptor runs in the listener's thread"),
     Row("stop",                   checks.lets_finish,     Setup(own="process")),
@@ -163,8 +171,18 @@ LIFECYCLE = [
         spring="a container runs as long as its application, and tests use drain"),
     Row("outages until empty",    checks.allows_five_outages, Setup(own="process", until_empty=True),
         spring="a container runs as long as its application"),
-    Row("delayed until empty",    checks.fails_at_delayed, Setup(own="process", until_empty=True, failures=9),
+    Row("delayed until empty",    checks.fails_at_delayed, UNTIL_EMPTY._replace(order="key"),
         spring="a container runs as long as its application"),
+    Row("failed until empty",     checks.outlasts_retry,  UNTIL_EMPTY,
+        spring="a container runs as long as its application"),
+    Row("failed key until empty", checks.outlasts_retry,  UNTIL_EMPTY._replace(key="ann", concurrency=3),
+        spring="a container runs as long as its application"),
+    Row("stalled until empty",    checks.fails_when_held_up, UNTIL_EMPTY._replace(modes=NIGHTLY_MODES, key="ann"),
+        spring="a container runs as long as its application"),
+    Row("lone consumer",          checks.keeps_order,     Setup(failures=9)),
+    Row("lone with prefetch",     checks.keeps_order,     PREFETCH,
+        **dict.fromkeys(("dotnet", "rust", "go", "spring", "adapter"), "the program has no prefetch")),
+    Row("one of three waits",     checks.passes_beside,   Setup(modes=("none",), concurrency=3, failures=9)),
     Row("standalone coordinator", checks.names_other_way, Setup(modes=("none",), own="process"),
         rust="the worker can run under one"),
     Row("hook",                   checks.calls_hook,      Setup(failures=3)),
@@ -239,10 +257,11 @@ ADAPTER_DIFFERENCES: list[tuple[str | Differs, list[str]]] = [
     (
         "the application server times a bean out, and Jakarta EE cancels no call",
         ["server restart", "second timeout", "hang beside others", "hang during a stop", "timeout in order",
-         "timeout at max-active", "timeout", "earlier run hangs", "waiting redelivery", "end of grace period"],
+         "timeout at max-active", "timeout", "earlier run hangs", "waiting redelivery", "lone redelivery",
+         "end of grace period"],
     ),
     ("interceptors belong to the application server", ["hook", "hook of a hung call"]),
-    ("a bean runs as long as its application", ["until empty", "outages until empty", "delayed until empty"]),
+    ("a bean runs as long as its application", [row.name for row in LIFECYCLE if row.setup.until_empty]),
 ]
 # fmt: on
 for difference, names in ADAPTER_DIFFERENCES:

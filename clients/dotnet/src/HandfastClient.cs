@@ -228,7 +228,7 @@ public sealed partial class HandfastClient : MessageSender, IDisposable
         ReceiveAsync(queue, wait, null, cancellationToken);
 
     /// <summary>
-    /// The same for the messages of one order key or correlation ID, by which the queue must be ordered.
+    /// The same for the messages of one order key, or of one correlation ID if the queue is ordered by that.
     /// </summary>
     public Task<ReceivedMessage?> ReceiveAsync(
         string queue, TimeSpan wait, byte[]? key, CancellationToken cancellationToken = default) =>

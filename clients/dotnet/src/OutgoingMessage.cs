@@ -64,7 +64,7 @@ public sealed class OutgoingMessage
     /// <summary>The application's own properties. Together they may have 32 KiB.</summary>
     public IDictionary<string, byte[]> Headers => headers;
 
-    /// <summary>The order key, of 1 to 128 bytes. A keyed queue delivers the messages of each key in order.</summary>
+    /// <summary>The order key, of 1 to 128 bytes. The messages of one key are processed in order.</summary>
     public string? Key { get; set; }
 
     /// <summary>Schedules the message for this long after its send, by the server's clock.</summary>

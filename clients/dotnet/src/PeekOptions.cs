@@ -28,7 +28,7 @@ public sealed class PeekOptions
     /// </summary>
     public string? Selector { get; set => field = value is null ? null : Check.Selector(value); }
 
-    /// <summary>Returns only the message that a receive in order would get, if the server can tell that.</summary>
+    /// <summary>Returns only the message that a receive would get, if the server can tell that.</summary>
     internal bool IsInOrder { get; set; }
 
     internal async Task<IReadOnlyList<ReceivedMessage>> PeekAsync(

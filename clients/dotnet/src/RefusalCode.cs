@@ -108,6 +108,6 @@ public enum RefusalCode
     /// <summary>The database's transaction has rolled back, or has never run Handfast's statements.</summary>
     MarkerAbsent = Wire.RefusalCode.MarkerAbsent,
 
-    /// <summary>The selector is malformed, or its queue is keyed and cannot take it.</summary>
+    /// <summary>The selector is malformed, or its queue has strict order.</summary>
     SelectorInvalid = Wire.RefusalCode.SelectorInvalid,
 }

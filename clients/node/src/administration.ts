@@ -127,7 +127,7 @@ export abstract class Administration {
     });
   }
 
-  /** Lists the keys of a keyed queue, in the order of their first messages. `blocked` omits the ready ones. */
+  /** Lists the keys of a queue, in the order of their first messages. `blocked` omits the ready ones. */
   async keys(queue: string, options: { blocked?: boolean; limit?: number } = {}): Promise<KeyView[]> {
     const { blocked, limit = Number.MAX_SAFE_INTEGER } = asOptions("keys", options, ["blocked", "limit"]);
     const query = { queue: asQueue("queue", queue), blocked: asFlag("blocked", blocked) };
@@ -212,7 +212,7 @@ export abstract class Administration {
     });
   }
 
-  /** Atomically returns dead letters to the end of their original queues, or of the queue `to`. */
+  /** Atomically returns dead letters to their old positions, or to the end of the queue `to`. */
   async returnDeadLetters(ids: Iterable<string>, options: { to?: string } = {}): Promise<void> {
     const to = optional("to", asOptions("returnDeadLetters", options, ["to"]).to, asQueue);
     const returnDeadLetters = { ids: asList("ids", ids).map((id) => asText("an ID", id)), to };
@@ -263,8 +263,8 @@ function filterOf(topic: string, queue: string, { where = [], selector }: Filter
   };
 }
 
-/** Continues the search of a selector, which the server pauses in a long queue. */
-async function peekPage(session: Session, ask: Ask, signals: Signals): Promise<wire.Received[]> {
+/** @internal Continues the search of a selector, which the server pauses in a long queue. */
+export async function peekPage(session: Session, ask: Ask, signals: Signals): Promise<wire.Received[]> {
   if (ask.peek?.selector) {
     session.require(SINCE.selectors, "selectors");
   }

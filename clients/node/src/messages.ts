@@ -27,7 +27,7 @@ export interface Message {
   dropExpired?: boolean;
   /** At most 32 KiB in all. */
   headers?: Readonly<Record<string, Bytes>> | Iterable<readonly [string, Bytes]>;
-  /** The order key, of 1 to 128 bytes. A keyed queue hands out the messages of one key in order. */
+  /** The order key, of 1 to 128 bytes. The messages of one key are processed in order. */
   key?: string;
   /** The events that are reported to the queue `acknowledgeTo`. */
   acknowledge?: AcknowledgeEvent | readonly AcknowledgeEvent[];

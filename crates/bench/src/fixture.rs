@@ -83,8 +83,6 @@ impl Fixture {
     /// Creates everything the run needs. If the future is dropped halfway, [`Self::clear`] still removes what was
     /// created.
     pub async fn prepare(&mut self, load: &Load, display: &Display) -> Result<Work, BenchError> {
-        let source =
-            if self.keys.is_some() { Settings::new().order(handfast_protocol::Order::Key) } else { Settings::new() };
         match self.kind.clone() {
             Kind::Send => {
                 let to = match self.subscribers {
@@ -111,7 +109,7 @@ impl Fixture {
                 Ok(Work::Deliver { to, there, from, size, noise })
             }
             Kind::Receive { journal } => {
-                let from = self.queue("from", source).await?;
+                let from = self.queue("from", Settings::new()).await?;
                 if journal {
                     self.handfast.set_queue(&from, Settings::new().journal(JOURNAL_AGE)).await?;
                 }
@@ -119,12 +117,12 @@ impl Fixture {
                 Ok(Work::Receive { from })
             }
             Kind::Transfer => {
-                let (from, to) = (self.queue("from", source).await?, self.queue("to", Settings::new()).await?);
+                let (from, to) = (self.queue("from", Settings::new()).await?, self.queue("to", Settings::new()).await?);
                 self.fill(&from, load, RECEIVED_PER_SECOND, display).await?;
                 Ok(Work::Transfer { from, to, wait: self.keys.map_or(Duration::ZERO, |_| KEY_WAIT) })
             }
             Kind::Pair(database) => {
-                let (from, to) = (self.queue("from", source).await?, self.queue("to", Settings::new()).await?);
+                let (from, to) = (self.queue("from", Settings::new()).await?, self.queue("to", Settings::new()).await?);
                 let ledger = self.ledger(&database).await?;
                 self.fill(&from, load, PAIRED_PER_SECOND, display).await?;
                 Ok(Work::Pair { from, to, ledger })

@@ -1,6 +1,6 @@
 //! The section of the queue page that lists the order keys whose next message cannot be received.
 
-use handfast_client::{Handfast, KeyState, KeyView, QueueView};
+use handfast_client::{Handfast, KeyState, KeyView, Order, QueueView};
 
 use super::error::PageError;
 use super::format::{RelativeTime, grouped, visible};
@@ -23,12 +23,11 @@ pub struct KeyRow {
 }
 
 impl BlockedKeys {
-    /// Returns `None` if the queue is not ordered by key, or if the user may not list its keys.
+    /// Returns `None` if the user may not list the keys. A default queue, which often has none, gets the section only
+    /// while one is blocked.
     pub async fn of(client: &Handfast, queue: &QueueView) -> Result<Option<BlockedKeys>, PageError> {
-        if !queue.settings.order.is_keyed() {
-            return Ok(None);
-        }
         let page = if_allowed(client.keys(&queue.name, true, None, KEYS_SHOWN).await)?;
+        let page = page.filter(|page| queue.settings.order != Order::Queue || !page.keys.is_empty());
         Ok(page.map(|page| BlockedKeys { rows: page.keys.iter().map(row).collect(), is_partial: page.next.is_some() }))
     }
 }

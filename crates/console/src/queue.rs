@@ -6,7 +6,7 @@ use axum::extract::State;
 use axum::response::Response;
 use handfast_client::{PeekOptions, PeekedMessage, QueueDetails, QueuePosition, QueueView};
 use handfast_protocol::settings::Audit;
-use handfast_protocol::{Closed, Order, QueueName, QueuePart, Rights, RightsOn, show_byte_count};
+use handfast_protocol::{Closed, QueueName, QueuePart, Rights, RightsOn, show_byte_count};
 use handfast_queue::leader::{Request as QueueRequest, Response as QueueResponse};
 use handfast_server::wall_clock;
 use handfast_state_machine::{Request, Response as CoreResponse};
@@ -57,7 +57,6 @@ struct QueuePage {
     /// The number of messages in `listed`, as text.
     count: String,
     draft: Draft,
-    is_ordered_by_key: bool,
     can_undo_purge: bool,
 }
 
@@ -181,7 +180,6 @@ pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fie
         permissions: rights.map(|lines| Permissions::new(RightsOn::Queue, &lines)),
         count: counted(count, "message", "messages"),
         draft: draft(&user, &fields).await?,
-        is_ordered_by_key: queue.settings.order == Order::Key,
         queue,
     }))
 }

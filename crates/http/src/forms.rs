@@ -17,7 +17,7 @@ use axum::response::{IntoResponse, Response};
 use handfast_client::{Message, RefusalCode, SendOptions};
 use handfast_import::SubmittedForm;
 use handfast_protocol::settings::{FormValues, WebForm};
-use handfast_protocol::{Order, QueueName, check_order_key};
+use handfast_protocol::{QueueName, check_order_key};
 use handfast_queue::leader::{Request as QueueRequest, Response as QueueResponse};
 use handfast_state_machine::{Request as CoreRequest, Response as CoreResponse};
 
@@ -80,8 +80,8 @@ async fn send(gateway: &Gateway, page: CrossOriginForm, mut parts: Parts, body: 
         return Err(forbidden(format!("{}, except for forms from a configured origin; {cause}", Refused::Origin)));
     }
     // A wrong origin, a queue without a form and a missing queue all get the same response (S7).
-    let (form, values, order) =
-        form_of(gateway, &queue).await?.filter(|(form, ..)| form.origin() == page.0).ok_or_else(foreign)?;
+    let (form, values) =
+        form_of(gateway, &queue).await?.filter(|(form, _)| form.origin() == page.0).ok_or_else(foreign)?;
     Accepted::check_form(&parts)?;
     if !has_content_type(&parts.headers, FORM) {
         return Err(Problem::unsupported(
@@ -103,7 +103,6 @@ async fn send(gateway: &Gateway, page: CrossOriginForm, mut parts: Parts, body: 
     let submitted = SubmittedForm::read(&taken.bytes, values);
     let SubmittedForm { body, once, key } = submitted.map_err(|error| Problem::malformed(error.to_string()))?;
     let message = Message { body: body.into(), ..Message::default() };
-    let key = key.filter(|_| order == Order::Key);
     key.as_deref().map(check_order_key).transpose().map_err(|error| Problem::malformed(format!("_key: {error}")))?;
     let options = once.into_iter().fold(SendOptions::new().each_key(vec![key]), SendOptions::once);
     caller.client().await?.send_with(queue.as_str(), message, options).await?;
@@ -128,12 +127,12 @@ fn forbidden(detail: String) -> Problem {
     Problem::new(StatusCode::FORBIDDEN, RefusalCode::AccessDenied, detail)
 }
 
-async fn form_of(gateway: &Gateway, queue: &QueueName) -> Result<Option<(WebForm, FormValues, Order)>, Problem> {
+async fn form_of(gateway: &Gateway, queue: &QueueName) -> Result<Option<(WebForm, FormValues)>, Problem> {
     match gateway.sessions.core.send_request(CoreRequest::Queue(QueueRequest::ShowQueue { name: queue.clone() })).await
     {
         Ok(Ok(CoreResponse::Queue(QueueResponse::Queue(view)))) => {
             let values = view.settings.form_values.unwrap_or(FormValues::Text);
-            Ok(view.settings.form.clone().map(|form| (form, values, view.settings.order)))
+            Ok(view.settings.form.clone().map(|form| (form, values)))
         }
         Ok(_) => Ok(None),
         Err(_) => {

@@ -97,7 +97,7 @@ impl IntoParams for MessageHeaders {
             ("Handfast-Drop-Expired", "If `true`, an expired message is discarded instead of dead-lettered"),
             ("Handfast-Correlation-Id", "Correlation ID, by convention the ID of the message being replied to"),
             ("Handfast-Response-Queue", "The queue for responses"),
-            ("Handfast-Order-Key", "The order key, 1 to 128 bytes; a queue ordered by key keeps each key's order"),
+            ("Handfast-Order-Key", "The order key, 1 to 128 bytes; the messages of one key are processed in order"),
             ("Handfast-Acknowledge", "Events to acknowledge: all, or a list of reach, receive and failures"),
             ("Handfast-Acknowledge-To", "The queue that receives the acknowledgments"),
             ("Handfast-Acknowledge-Body", "If `true`, the acknowledgment of a failure has the message's body"),

@@ -52,7 +52,7 @@ fn dead_letters_go_back_one_by_one_and_all_together() {
         server.run(&["dead-letter", "return", &found[1], &found[0], &found[1]]).ok(),
         "2 dead letters returned\n"
     );
-    assert_eq!(server.bodies("orders"), ["2", "1"]);
+    assert_eq!(server.bodies("orders"), ["1", "2"]);
     let gone = server.run(&["dead-letter", "return", &found[2], &found[0]]);
     assert_eq!(gone.code, Some(1), "{}", gone.stderr);
     assert!(gone.stderr.contains(&found[0]), "{}", gone.stderr);
@@ -61,9 +61,9 @@ fn dead_letters_go_back_one_by_one_and_all_together() {
     server.run(&["queue", "purge", "orders", "--to-dead-letter"]).ok();
     let of_queue = ["dead-letter", "return", "--all", "--queue", "orders", "--to", "invoices", "--output", "json"];
     assert_eq!(server.run(&of_queue).json(), json!({"returned": 2}));
-    assert_eq!(server.bodies("invoices"), ["2", "1"]);
+    assert_eq!(server.bodies("invoices"), ["1", "2"]);
     assert_eq!(server.run(&["dead-letter", "return", "--all", "--output", "json"]).json(), json!({"returned": 1}));
-    assert_eq!(server.bodies("invoices"), ["2", "1", "3"]);
+    assert_eq!(server.bodies("invoices"), ["1", "2", "3"]);
     assert_eq!(server.run(&["dead-letter", "return", "--all"]).ok(), "0 dead letters returned\n");
 }
 

@@ -5,9 +5,9 @@ use serde_json::{Value, json};
 
 use crate::harness::Server;
 
-fn with_keyed_queue() -> Server {
+fn with_queue() -> Server {
     let server = Server::start();
-    server.run(&["queue", "create", "orders", "--order", "key", "--retry", "1h", "--journal", "1h"]).ok();
+    server.run(&["queue", "create", "orders", "--retry", "1h", "--journal", "1h"]).ok();
     server
 }
 
@@ -24,7 +24,7 @@ fn keys(server: &Server, queue: &str) -> Value {
 
 #[test]
 fn a_key_stays_with_its_message() {
-    let server = with_keyed_queue();
+    let server = with_queue();
     server.run(&["queue", "create", "plain"]).ok();
     server.run(&["send", "orders", "1", "--key", "Müller"]).ok();
     server.run(&["send", "orders", "2"]).ok();
@@ -40,20 +40,19 @@ fn a_key_stays_with_its_message() {
     assert_eq!(column(&server, &["dead-letter", "list"], "key"), expected);
     assert!(server.run(&["dead-letter", "list"]).ok().contains("  Müller  "));
 
-    // Returned dead letters join the end of their keys.
+    // Dead letters of another queue join the end of their keys.
     server.run(&["send", "orders", "5", "--key", "Müller"]).ok();
     server.run(&["dead-letter", "return", "--all", "--to", "orders"]).ok();
     assert_eq!(server.run(&["receive", "orders", "--key", "Müller", "--count", "9"]).ok(), "5\n1\n4\n");
     assert_eq!(server.run(&["receive", "orders", "--key", "Müller"]).refused(3), "");
     assert_eq!(keys(&server, "orders"), json!([null, "7"]));
 
-    assert!(server.run(&["receive", "plain", "--key", "a"]).refused(1).contains("--order key"));
     assert!(server.run(&["send", "orders", "6", "--key", ""]).refused(2).contains("1 to 128"));
 }
 
 #[test]
 fn an_import_takes_its_keys_from_a_column_and_resumes_only_with_the_same_keys() {
-    let server = with_keyed_queue();
+    let server = with_queue();
     let send = |flags: &[&str], input: &str| {
         server.run_with(&[&["send", "orders", "--csv", "--batch", "1"], flags].concat(), input.as_bytes())
     };
@@ -79,7 +78,7 @@ fn an_import_takes_its_keys_from_a_column_and_resumes_only_with_the_same_keys() 
 
 #[tokio::test]
 async fn blocked_keys_are_listed_with_their_cause_and_stop_no_other_key() {
-    let server = with_keyed_queue();
+    let server = with_queue();
     let input = "k\nfailing\nheld\u{1b}\nfree\nfailing\nheld\u{1b}\n";
     server.run_with(&["send", "orders", "--csv", "--key-from", "k"], input.as_bytes()).ok();
     let handfast = Handfast::connect(&server.url()).await.unwrap();

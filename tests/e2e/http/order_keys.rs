@@ -54,7 +54,6 @@ fn a_key_is_sent_received_and_listed() {
         (&format!("{RECEIVE}?key="), "", "1 to 128"),
         (&format!("{RECEIVE}?count=0"), "", "from 1 to 1000"),
         (&format!("{RECEIVE}?count=1001"), "", "from 1 to 1000"),
-        ("POST /v1/queues/dead-letter/receive?key=a", "", "--order key"),
     ] {
         let (_, detail) = request_with(&server, line, headers, b"").refused(400);
         assert!(detail.contains(expected), "{line}: {detail}");
@@ -85,7 +84,7 @@ fn a_batch_is_an_array_and_ends_with_its_transaction() {
 }
 
 #[test]
-fn a_form_sets_the_key_only_in_a_queue_that_is_ordered_by_key() {
+fn a_form_sets_the_key() {
     let server = with_messages(&json!([{"body": "1"}]));
     server.run(&["queue", "create", "plain"]).ok();
     let post = |queue: &str, key: &str| {
@@ -96,8 +95,8 @@ fn a_form_sets_the_key_only_in_a_queue_that_is_ordered_by_key() {
     let long = "x".repeat(129);
     assert_eq!([post("orders", "0815").status, post("orders", &long).status], [303, 400]);
     assert_eq!(keys(&server), json!([null, "0815"]));
-    assert_eq!(post("plain", &long).status, 303);
-    assert_eq!(server.bodies("plain"), [json!({"_key": long}).to_string()]);
+    assert_eq!(post("plain", "7").status, 303);
+    assert_eq!(request(&server, "GET /v1/queues/plain/messages", "").json()[0]["key"], "7");
 }
 
 #[test]

@@ -30,12 +30,10 @@ fn workers_keep_the_order_of_each_key_past_failing_messages() {
     for (settings, rest) in [("batch = 1", SEND), ("batch = 7", SEND), ("batch = 7", "[move]\nqueue = 'shipments'")] {
         let (server, database) =
             postgres::with_ledger(&[], "create table line (at serial, id int check (id % 53 <> 9))");
-        server.run(&["queue", "set", "orders", "--order", "key"]).ok();
         let order = |id: u32| ((id % 20).to_string(), json!({"id": id}).to_string());
         send(&server, (0..300).map(order));
         write(&server, settings, &["insert into line (id) values (:id)"], rest);
         let run = drain(&server, "8");
-        assert!(run.stderr.contains("the messages of each key stay in order"), "{}", run.stderr);
         assert_eq!(counts(&run), summary(294, 6, 12), "{settings}");
         let overtaken =
             "select count(*) from line a, line b where a.id % 20 = b.id % 20 and a.id < b.id and a.at > b.at";

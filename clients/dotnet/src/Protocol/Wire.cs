@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: 0d41928a3050d74a130ce15841b1952731790692292979040572fc8503e0890d
+// Digest of its definitions: 2af5decef68d52dfc0c5da4bd7a83730a52031f8cadde41b4ddf0956311dc30d
 namespace Handfast;
 
 /// <summary>The fields of the protocol's messages, and the values of its enums.</summary>
@@ -136,7 +136,7 @@ internal static class Wire
         public const TextField Queue = (TextField)2;
         public const NumberField WaitMs = (NumberField)3;
         public const MessageField Begin = (MessageField)4;
-        public const FlagField InOrder = (FlagField)5;
+        public const FlagField PassesFailed = (FlagField)6;
     }
 
     internal static class MessageKey
@@ -354,11 +354,11 @@ internal static class Wire
         public const MessageField Begin = (MessageField)4;
         public const NumberField Max = (NumberField)5;
         public const BytesField OrderKey = (BytesField)6;
-        public const FlagField InOrder = (FlagField)7;
         public const NumberField Transactions = (NumberField)8;
         public const NumberField BytesMax = (NumberField)9;
         public const TextField Selector = (TextField)10;
         public const NumberField IdsPerMessage = (NumberField)11;
+        public const FlagField PassesFailed = (FlagField)12;
     }
 
     internal static class PeekNext

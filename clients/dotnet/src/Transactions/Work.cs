@@ -69,9 +69,6 @@ internal sealed partial class Work(
 
     public bool IsDependent => dependent != 0;
 
-    /// <summary>Whether a receive waits for a message that is delayed for a retry, and does not pass it.</summary>
-    public bool IsInOrder { get; set; }
-
     /// <summary>The span of the <c>RunAsync</c> that runs this work, while tracing is on.</summary>
     public TraceSpan? Processing { get; set; }
 
@@ -122,16 +119,14 @@ internal sealed partial class Work(
             var begin = named is null
                 ? new Proto().Number(Wire.Begin.TimeoutMs, timeoutMs).Flag(Wire.Begin.Hold, IsOfWorker)
                 : null;
-            var isInOrder = IsInOrder && from.Version >= OlderServers.WithinSince;
             var request = isMany
                 ? new Proto().Message(Wire.ReceiveMany.Transaction, named).Text(Wire.ReceiveMany.Queue, queue)
                     .Number(Wire.ReceiveMany.Max, count).Bytes(Wire.ReceiveMany.OrderKey, key)
                     .Number(Wire.ReceiveMany.WaitMs, wait).Message(Wire.ReceiveMany.Begin, begin)
-                    .Flag(Wire.ReceiveMany.InOrder, isInOrder).Text(Wire.ReceiveMany.Selector, selector)
+                    .Text(Wire.ReceiveMany.Selector, selector)
                     .Number(Wire.ReceiveMany.IdsPerMessage, MayGroup && begin is not null ? IdsPerMessage : 0)
                 : new Proto().Message(Wire.Receive.Transaction, named).Text(Wire.Receive.Queue, queue)
-                    .Number(Wire.Receive.WaitMs, wait).Message(Wire.Receive.Begin, begin)
-                    .Flag(Wire.Receive.InOrder, isInOrder);
+                    .Number(Wire.Receive.WaitMs, wait).Message(Wire.Receive.Begin, begin);
             using var waiting = CancellationTokenSource.CreateLinkedTokenSource(stop, server.Closing);
             var receive = from.ReceiveAsync(isMany ? Ask.ReceiveMany : Ask.Receive, request, waiting.Token);
             var answer = await MustSucceedAsync("a receive", receive).ConfigureAwait(false);

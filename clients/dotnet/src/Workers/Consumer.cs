@@ -107,8 +107,12 @@ internal sealed class Consumer(HandfastWorker worker, Handler handler) : IDispos
         // A group lists only the message of its running call, so that the others never wait for one that hangs.
         if (!worker.Calls.TryStart(work.IsGroup ? [] : messages, () => call.RunAsync(used, stop), out var running))
         {
-            IsReplaced = true;
-            ReplaceWith?.Invoke(new(worker, handler) { ReportsAhead = ReportsAhead });
+            // The successor of a lone consumer would pass the messages.
+            if (handler.Options.Concurrency > 1)
+            {
+                IsReplaced = true;
+                ReplaceWith?.Invoke(new(worker, handler) { ReportsAhead = ReportsAhead });
+            }
             // The next receive gives the job a whole timeout. A run that never ends still leads to a dead letter.
             var hasEnded = await running.EndsWithinAsync(work.Left, stop).ConfigureAwait(false);
             var reason = new HandfastException(

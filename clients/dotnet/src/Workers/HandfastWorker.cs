@@ -146,8 +146,9 @@ public sealed class HandfastWorker(HandfastClient client)
         SuperviseAsync(untilEmpty: false, cancellationToken);
 
     /// <summary>
-    /// Like <see cref="RunAsync"/>, but also returns once no message is available. It does not wait for delayed
-    /// retries, and throws after five attempts in a row have met an outage or an error of the schema.
+    /// Like <see cref="RunAsync"/>, but also returns once no message is available. It waits for a retry only if
+    /// other messages wait behind it, and throws if one has waited for two minutes. It also throws after five attempts
+    /// in a row have met an outage or an error of the schema.
     /// </summary>
     public Task RunUntilEmptyAsync(CancellationToken cancellationToken = default) =>
         SuperviseAsync(untilEmpty: true, cancellationToken);
@@ -166,7 +167,8 @@ public sealed class HandfastWorker(HandfastClient client)
             using var graceOver = new CancellationTokenSource();
             using var grace = stop.Token.Register(() => graceOver.CancelAfter(Grace ?? Timeout.InfiniteTimeSpan));
             handlers.ForEach(each => Log(TraceLevel.Info, $"receiving from {each.Queue} at {Client.Server}", null));
-            await new Supervisor(consumers, Log, untilEmpty, stop, graceOver).RunAsync().ConfigureAwait(false);
+            var supervisor = new Supervisor(consumers, Log, untilEmpty, new Waiting(this), stop, graceOver);
+            await supervisor.RunAsync().ConfigureAwait(false);
             Log(TraceLevel.Info, "stopped", null);
         }
         finally

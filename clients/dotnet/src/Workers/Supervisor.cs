@@ -10,6 +10,7 @@ internal sealed class Supervisor(
     List<Consumer> consumers,
     Action<TraceLevel, string, Exception?> log,
     bool untilEmpty,
+    Waiting waiting,
     CancellationTokenSource stop,
     CancellationTokenSource graceOver)
 {
@@ -94,7 +95,7 @@ internal sealed class Supervisor(
             var endedBefore = Volatile.Read(ref ended);
             var attempt = await consumer.AttemptAsync(waitMs, stop.Token, graceOver.Token).ConfigureAwait(false);
             if ((stop.IsCancellationRequested && attempt.Messages.Count == 0)
-                || (untilEmpty && NoteAndCheckAllIdle(consumer, attempt, endedBefore)))
+                || (untilEmpty && await IsDoneAsync(consumer, attempt, endedBefore).ConfigureAwait(false)))
             {
                 return;
             }
@@ -131,6 +132,24 @@ internal sealed class Supervisor(
             Report(queue, attempt);
             NoteHanging(consumer.Handler, attempt);
         }
+    }
+
+    private async Task<bool> IsDoneAsync(Consumer consumer, Attempt attempt, int endedBefore)
+    {
+        if (!NoteAndCheckAllIdle(consumer, attempt, endedBefore))
+        {
+            return false;
+        }
+        if (!await waiting.HasAnyAsync().ConfigureAwait(false))
+        {
+            // Another consumer may have received the failed message before the peek.
+            return NoteAndCheckAllIdle(consumer, attempt, endedBefore);
+        }
+        lock (gate)
+        {
+            idle.Clear();
+        }
+        return false;
     }
 
     private bool NoteAndCheckAllIdle(Consumer consumer, Attempt attempt, int endedBefore)

@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: 0d41928a3050d74a130ce15841b1952731790692292979040572fc8503e0890d
+// Digest of its definitions: 2af5decef68d52dfc0c5da4bd7a83730a52031f8cadde41b4ddf0956311dc30d
 
 export interface Hello {
   version: number;
@@ -121,7 +121,7 @@ export interface Receive {
   queue: string;
   waitMs: number;
   begin?: Begin;
-  inOrder: boolean;
+  passesFailed: boolean;
 }
 
 export interface MessageKey {
@@ -321,11 +321,11 @@ export interface ReceiveMany {
   begin?: Begin;
   max: number;
   orderKey: Buffer;
-  inOrder: boolean;
   transactions: number;
   bytesMax: number;
   selector: string;
   idsPerMessage: number;
+  passesFailed: boolean;
 }
 
 export interface ListKeys {
@@ -990,7 +990,7 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [2, "queue", "string", "plain"],
     [3, "waitMs", "number", "plain"],
     [4, "begin", "Begin", "optional"],
-    [5, "inOrder", "boolean", "plain"],
+    [6, "passesFailed", "boolean", "plain"],
   ],
   MessageKey: [
     [1, "queue", "number", "plain"],
@@ -1157,11 +1157,11 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [4, "begin", "Begin", "optional"],
     [5, "max", "number", "plain"],
     [6, "orderKey", "Buffer", "plain"],
-    [7, "inOrder", "boolean", "plain"],
     [8, "transactions", "number", "plain"],
     [9, "bytesMax", "number", "plain"],
     [10, "selector", "string", "plain"],
     [11, "idsPerMessage", "number", "plain"],
+    [12, "passesFailed", "boolean", "plain"],
   ],
   ListKeys: [
     [1, "queue", "string", "plain"],

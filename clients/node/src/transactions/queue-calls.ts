@@ -23,7 +23,7 @@ import type { Follower } from "./worker-part.js";
 export interface ReceiveOptions {
   /** The milliseconds to wait for a message. By default, and at most after the first call, the transaction's time. */
   wait?: number;
-  /** Receives only messages with this order key, which needs a keyed queue. */
+  /** Receives only messages with this order key. */
   key?: Bytes;
   /** Receives only messages whose headers match, such as `region = 'emea'`. Not with `key`. */
   selector?: string;

@@ -212,7 +212,10 @@ export class Consumer {
   /** Keeps the messages until their earlier run ends. Their next delivery then gets a whole timeout. */
   async #returnAfter(earlier: Interrupt, work: Work): Promise<void> {
     await this.chain.leave();
-    this.replaceWith?.(new Consumer(this.shared, this.stop, this.handler, this.prefetchBytes));
+    // The successor of a lone consumer would pass the messages.
+    if (this.handler.concurrency > 1) {
+      this.replaceWith?.(new Consumer(this.shared, this.stop, this.handler, this.prefetchBytes));
+    }
     const ended = unlessAborted(earlier.untilAborted(), [this.stop.receivesOver.signal, work.session?.closed]);
     await within(ended.catch(ignore), work.millisecondsLeft, () => new HandfastError("its earlier run has not ended"));
     await work.rollBack();

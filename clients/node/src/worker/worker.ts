@@ -26,7 +26,10 @@ export interface WorkerOptions {
 }
 
 export interface RunOptions {
-  /** Also returns once no message is available, and throws the error of an outage instead of waiting for its end. */
+  /**
+   * Also returns once no message is available, and throws the error of an outage instead of waiting for its end. It
+   * goes on while messages wait behind a failed one, and throws if one has waited for two minutes.
+   */
   untilEmpty?: boolean;
   /** Stops the worker. With this option, the worker leaves SIGTERM and SIGINT to your program. */
   signal?: AbortSignal;

@@ -28,8 +28,8 @@ class Administration(_Client):
     ) -> None:
         """Creates a queue. If it exists, raises `Refused`, or leaves it unchanged with `exist_ok`.
 
-        With the `order` "key" or "correlation", the queue keeps the order of each order key or correlation ID, and
-        workers process different ones in parallel. With "strict", no message passes another.
+        With the `order` "key", messages without a key pass a failed one. "correlation" also takes the correlation ID as
+        the key. With "strict", no message passes another, whatever the number of consumers.
 
         `settings` are the flags of `handfast queue create`, such as
         `max_failures=3`, `quota="1GiB"` or `topic=True`. A duration may be seconds or a `timedelta`, and `None` means
@@ -61,7 +61,7 @@ class Administration(_Client):
         return run(admin.queues(self._server))
 
     def keys(self, queue: str, *, blocked: bool = False, limit: int | None = None) -> list[KeyView]:
-        """Lists the keys of a keyed queue, in the order of their first messages. `blocked` omits the ready ones."""
+        """Lists the keys of a queue, in the order of their first messages. `blocked` omits the ready ones."""
         return run(admin.keys(self._server, queue, blocked, limit))
 
     def peek(
@@ -127,7 +127,7 @@ class Administration(_Client):
         return run(admin.dead_letter(self._server, id))
 
     def return_dead_letters(self, ids: Iterable[str], *, to: str | None = None) -> None:
-        """Atomically returns dead letters to the end of their original queues, or of the queue `to`."""
+        """Atomically returns dead letters to their old positions, or to the end of the queue `to`."""
         run(admin.return_dead_letters(self._server, ids, to))
 
     def members(self) -> MembersView:
@@ -141,8 +141,8 @@ class AsyncAdministration(_Client):
     ) -> None:
         """Creates a queue. If it exists, raises `Refused`, or leaves it unchanged with `exist_ok`.
 
-        With the `order` "key" or "correlation", the queue keeps the order of each order key or correlation ID, and
-        workers process different ones in parallel. With "strict", no message passes another.
+        With the `order` "key", messages without a key pass a failed one. "correlation" also takes the correlation ID as
+        the key. With "strict", no message passes another, whatever the number of consumers.
 
         `settings` are the flags of `handfast queue create`, such as
         `max_failures=3`, `quota="1GiB"` or `topic=True`. A duration may be seconds or a `timedelta`, and `None` means
@@ -174,7 +174,7 @@ class AsyncAdministration(_Client):
         return await admin.queues(self._server)
 
     async def keys(self, queue: str, *, blocked: bool = False, limit: int | None = None) -> list[KeyView]:
-        """Lists the keys of a keyed queue, in the order of their first messages. `blocked` omits the ready ones."""
+        """Lists the keys of a queue, in the order of their first messages. `blocked` omits the ready ones."""
         return await admin.keys(self._server, queue, blocked, limit)
 
     async def peek(
@@ -240,7 +240,7 @@ class AsyncAdministration(_Client):
         return await admin.dead_letter(self._server, id)
 
     async def return_dead_letters(self, ids: Iterable[str], *, to: str | None = None) -> None:
-        """Atomically returns dead letters to the end of their original queues, or of the queue `to`."""
+        """Atomically returns dead letters to their old positions, or to the end of the queue `to`."""
         (await admin.return_dead_letters(self._server, ids, to))
 
     async def members(self) -> MembersView:

@@ -71,7 +71,7 @@ class QueueOperations(_OfWork):
         """Receives and locks the next message. The lock is held until the transaction ends.
 
         Raises `NoMessage` if no message arrives within `wait` seconds. Without `wait`, waits until the transaction
-        times out. With `key`, receives only a message with this order key, which needs a keyed queue. With
+        times out. With `key`, receives only a message with this order key. With
         `selector`, receives only one whose headers meet this condition, such as `region = 'emea'`.
         """
         return run(self._active().receive(queue, 1, wait, key, selector, self._remote))[0]
@@ -189,7 +189,7 @@ class AsyncQueueOperations(_OfWork):
         """Receives and locks the next message. The lock is held until the transaction ends.
 
         Raises `NoMessage` if no message arrives within `wait` seconds. Without `wait`, waits until the transaction
-        times out. With `key`, receives only a message with this order key, which needs a keyed queue. With
+        times out. With `key`, receives only a message with this order key. With
         `selector`, receives only one whose headers meet this condition, such as `region = 'emea'`.
         """
         return (await self._active().receive(queue, 1, wait, key, selector, self._remote))[0]

@@ -1,5 +1,5 @@
 # Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-# Digest of its definitions: 0d41928a3050d74a130ce15841b1952731790692292979040572fc8503e0890d
+# Digest of its definitions: 2af5decef68d52dfc0c5da4bd7a83730a52031f8cadde41b4ddf0956311dc30d
 """The protocol messages that this client uses."""
 
 from __future__ import annotations
@@ -177,7 +177,7 @@ class Receive(Ask):
     queue: str = protobuf.plain(2, str)
     wait_ms: int = protobuf.plain(3, int)
     begin: Begin | None = protobuf.optional(4, Begin)
-    in_order: bool = protobuf.plain(5, bool)
+    passes_failed: bool = protobuf.plain(6, bool)
 
 
 @dataclasses.dataclass
@@ -466,11 +466,11 @@ class ReceiveMany(Ask):
     begin: Begin | None = protobuf.optional(4, Begin)
     max: int = protobuf.plain(5, int)
     order_key: bytes = protobuf.plain(6, bytes)
-    in_order: bool = protobuf.plain(7, bool)
     transactions: int = protobuf.plain(8, int)
     bytes_max: int = protobuf.plain(9, int)
     selector: str = protobuf.plain(10, str)
     ids_per_message: int = protobuf.plain(11, int)
+    passes_failed: bool = protobuf.plain(12, bool)
 
 
 @dataclasses.dataclass

@@ -256,8 +256,8 @@ class _Query:
 class RetryAfter(Exception):
     """Raise it in a handler or a transaction's block to roll back, and to get the messages again after `delay`.
 
-    `delay` is a number of seconds or a `timedelta`, from 0 to 365 days. No failure is counted, and the later messages
-    of the same order key wait. It also works as the cause of another exception, as in `raise ... from`.
+    `delay` is a number of seconds or a `timedelta`, from 0 to 365 days. No failure is counted, and later messages wait
+    as for any retry. It also works as the cause of another exception, as in `raise ... from`.
     """
 
     def __init__(self, delay: float | timedelta) -> None:

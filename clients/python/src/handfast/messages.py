@@ -45,7 +45,7 @@ class Message:
     headers: Mapping[str, str | bytes] = field(default_factory=dict)
     """Application-defined headers, at most 32 KiB in total. A `str` value is encoded as UTF-8."""
     key: str | None = None
-    """The order key, of 1 to 128 bytes. In a keyed queue, messages with the same key are processed in order."""
+    """The order key, of 1 to 128 bytes. Messages with the same key are processed in order."""
     acknowledge: str | Collection[str] = ()
     """The events to acknowledge: one or more of "reach", "receive" and "failures", or "all"."""
     acknowledge_to: str = ""

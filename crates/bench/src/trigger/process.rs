@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use futures_util::TryFutureExt;
 use handfast_client::{Handfast, Message, SendOptions, Settings, TransactionFilter};
-use handfast_protocol::{Order, ResourceKind};
+use handfast_protocol::ResourceKind;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, Command};
 
@@ -87,7 +87,6 @@ impl TriggerProcess {
         let (to, dead) = (fixture.queue("to", Settings::new()).await?, fixture.queue("dead", Settings::new()).await?);
         // With more attempts, the retry delays of bad orders would be measured instead of the trigger.
         let settings = Settings::new().max_attempts(1).dead_letter(dead.as_str());
-        let settings = if workload.keys.is_some() { settings.order(Order::Key) } else { settings };
         let from = fixture.queue("from", settings).await?;
         let noise = Noise::new(workload.size);
         // One send at a time, so that the orders are queued by id.

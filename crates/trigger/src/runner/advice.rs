@@ -1,4 +1,4 @@
-//! What a trigger tells its operator about guarantees, order and batches.
+//! What a trigger tells its operator about guarantees and batches.
 
 use handfast_connector::Guarantee;
 
@@ -14,14 +14,6 @@ impl Runner {
         sentences.sort();
         sentences.dedup();
         sentences
-    }
-
-    /// Says how several workers order the messages of a keyed queue.
-    pub(super) fn explain_order(&self) {
-        let (workers, queue) = (self.settings.workers, &self.routes.queue);
-        if workers > 1 && self.order.is_keyed() {
-            eprintln!("{workers} workers process {queue} in parallel; the messages of each key stay in order");
-        }
     }
 
     /// Mentions batches once, as soon as the backlog is long, unless the trigger file has the setting.

@@ -96,10 +96,9 @@ impl Runner {
     }
 
     fn key_of<'m>(&self, message: &'m Received) -> Option<&'m [u8]> {
-        match self.order {
-            Order::Correlation => Some(&message.properties.correlation_id[..]).filter(|id| !id.is_empty()),
-            order => message.order_key.as_deref().map(str::as_bytes).filter(|_| order.is_keyed()),
-        }
+        let id = Some(&message.properties.correlation_id[..]);
+        id.filter(|id| self.order == Order::Correlation && !id.is_empty())
+            .or(message.order_key.as_deref().map(str::as_bytes))
     }
 
     /// Returns `false` if one of the messages is locked.

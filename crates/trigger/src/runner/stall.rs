@@ -82,7 +82,7 @@ impl Reported {
             tracing::warn!("{queue} is no longer stalled");
         } else if stalled > 0 && self.alerted_at.is_none_or(|at| at.elapsed() >= ALERT_EVERY) {
             self.alerted_at = Some(Instant::now());
-            let hint = if is_strict { "; to let later messages pass, use several workers or order keys" } else { "" };
+            let hint = if is_strict { "; to let later messages pass, use several workers or --order key" } else { "" };
             tracing::error!(
                 "{queue} is stalled, because the action keeps failing for {stalled} of its messages: {error}; retrying \
                  until the destination recovers; if the messages are at fault, run: handfast queue reject \

@@ -194,7 +194,6 @@ impl Runner {
     ) -> Result<Summary, TriggerError> {
         let began = Instant::now();
         let runner = Arc::new(self);
-        runner.explain_order();
         let mut workers = JoinSet::new();
         for number in 1..=runner.settings.workers {
             let runner = Arc::clone(&runner);

@@ -66,7 +66,7 @@ internal sealed class Reader : IDisposable
                 pending.AwaitTurn(call);
                 return Call(() => Take(null, deadline, async transaction =>
                 {
-                    var received = await ReceiveInOrderAsync(transaction, deadline).ConfigureAwait(false);
+                    var received = await ReceiveAsync(transaction, deadline).ConfigureAwait(false);
                     // The next call need not wait for this one's commit.
                     pending.Remove(call);
                     return received;
@@ -108,7 +108,7 @@ internal sealed class Reader : IDisposable
     /// <summary>Without <paramref name="work"/>, the receive is a transaction of its own.</summary>
     public Message? Receive(Deadline deadline, Cursor? cursor, SharedTransaction? work) => Await(deadline, until =>
         cursor is null
-            ? Take(work, until, transaction => ReceiveInOrderAsync(transaction, until))
+            ? Take(work, until, transaction => ReceiveAsync(transaction, until))
             : TakeAtCursor(Cursor.Checked(cursor, PeekAction.Current), until, work));
 
     public Message? Receive(Search search, Deadline deadline, SharedTransaction? work) => Await(deadline, until =>
@@ -235,12 +235,8 @@ internal sealed class Reader : IDisposable
     private MessageQueueException AlreadyReceived() =>
         new(MessageQueueErrorCode.MessageAlreadyReceived, $"the message at the cursor is no longer in {queue}");
 
-    /// <summary>MSMQ has no retry delays, so no message may pass one that waits for its retry.</summary>
-    private Task<ReceivedMessage?> ReceiveInOrderAsync(HandfastTransaction transaction, Deadline deadline)
-    {
-        transaction.Work.IsInOrder = true;
-        return transaction.ReceiveAsync(queue, deadline.Left, null, closing.Token);
-    }
+    private Task<ReceivedMessage?> ReceiveAsync(HandfastTransaction transaction, Deadline deadline) =>
+        transaction.ReceiveAsync(queue, deadline.Left, null, closing.Token);
 
     private Message? TakeAtCursor(Cursor cursor, Deadline deadline, SharedTransaction? work)
     {

@@ -96,6 +96,8 @@ def new_worker(backend: HandfastBackend, names: list[str]) -> Worker:
             commit_every=queue.commit_every,
             prefetch=PREFETCH if queue.is_atomic and queue.commit_every == 1 else 0,
         )(functools.partial(handle, name))
+    for handler in worker._handlers:
+        handler.passes_failed = True
     hook: Hook = import_string(options.around) if options.around else contextlib.nullcontext
     check_hook(hook, worker._handlers)
     worker.around(functools.partial(_around, hook))

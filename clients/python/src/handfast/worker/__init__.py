@@ -140,7 +140,8 @@ class Worker:
         """Runs the handlers until `stop`, SIGTERM or SIGINT, and lets them finish. A second signal ends the process.
 
         With `until_empty` it also returns once no message is available, and raises an outage's error instead of waiting
-        for its end. Signals are handled only in the main thread.
+        for its end. It goes on while messages wait behind a failed one, and raises if one has waited for two minutes.
+        Signals are handled only in the main thread.
         """
         numbers = (signal.SIGTERM, signal.SIGINT) if threading.current_thread() is threading.main_thread() else ()
         process = os.getpid()

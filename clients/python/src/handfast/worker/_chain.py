@@ -40,6 +40,7 @@ class Chain:
         """The one last resource that the transactions may join."""
         self.obstacle = ""
         """What the handler has done that rules out `prefetch`."""
+        self.passes_failed = handler.passes_failed
         self._handler = handler
         self._bytes_max = bytes_max
         self._followers: deque[Follower] = deque()
@@ -64,6 +65,7 @@ class Chain:
         begin = wire.Begin(round(timeout_ahead(self._handler.timeout) * 1000), after, hold=True)
         size = min(self._handler.batch or 1, session.server.batch_limits.of(queue))
         ask = wire.ReceiveMany(queue=queue, begin=begin, max=size, transactions=count, bytes_max=room)
+        ask.passes_failed = self.passes_failed
         self._asked_at = monotonic()
         with contextlib.suppress(RequestError):  # The current transaction meets the lost connection too.
             self._refill = await session.start(ask)

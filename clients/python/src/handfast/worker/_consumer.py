@@ -87,7 +87,7 @@ class Consumer(ABC):
         self.messages: list[Received] = []
         self.work: HandlerWork | None = None
         self.is_leaving = False
-        """It has had to wait for a message's earlier run, so another consumer takes its place."""
+        """It has had to wait for a message's earlier run, and another consumer takes its place."""
         self._server = server
         self._shared = shared
         self._connections: dict[str, Any] = {}
@@ -385,7 +385,8 @@ class Consumer(ABC):
     async def _await_earlier_run(self, work: HandlerWork) -> None:
         """Keeps the messages from other workers meanwhile. Then returns them, so that they get a whole timeout."""
         log.warning("%s waits, because its earlier run has not ended", self.subject)
-        self.is_leaving = True
+        # The successor of a lone consumer would pass the messages.
+        self.is_leaving = self.handler.concurrency > 1 or self.handler.passes_failed
         try:
             while self._is_wanted and self._shared.runs.has_any(self.messages):
                 work.raise_if_cancelled()

@@ -44,14 +44,14 @@ class Drain(Supervisor):
 
     async def _is_done(self) -> bool:
         last_end, is_late = self._shared.last_end, monotonic() > self._until
-        if not is_late and not await super()._is_done():
+        if not is_late and not await self._is_idle():
             return False
         left = [handler.queue for handler in self._handlers if await self._has_messages(handler)]
         if left and is_late:
             causes = "an open transaction holds them, or the handlers are slow or keep sending"
             raise HandfastError(f"messages are left in {', '.join(left)} after {self._timeout:g} s; {causes}")
         # A handler that has run meanwhile may have sent to a queue that was counted before.
-        return not left and await super()._is_done() and last_end is self._shared.last_end
+        return not left and await self._is_idle() and last_end is self._shared.last_end
 
     async def _has_messages(self, handler: Handler) -> bool:
         if not await asyncio.to_thread(self._settle, handler.queue):

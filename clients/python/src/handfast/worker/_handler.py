@@ -61,6 +61,8 @@ class Handler:
         if self.timeout < 0.001:
             raise ValueError("timeout must be more than 0 seconds")
         self.selector = as_selector(selector) or None
+        self.passes_failed = False
+        """Its receives pass a failed message without a key, whatever the queue's order. Django's tasks set it."""
         self.is_async = _is_async(function)
         self.within = {} if within is None else _as_within(within, is_async=self.is_async)
         if self.within and self.join:

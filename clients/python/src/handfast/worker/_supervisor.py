@@ -18,6 +18,7 @@ from ._group import Sizer
 from ._handler import CONCURRENCY_MAX, Handler
 from ._hook import Hook
 from ._runs import OUTLIVING_MAX, Runs
+from ._waiting import Waiting
 
 # Python cannot end a thread. With more than so many that hang, the worker exits so that it can be restarted.
 HANGING_MAX = 100
@@ -38,6 +39,7 @@ class Supervisor:
         self._shared = shared
         self._grace = grace
         self._canceller = Canceller(self._blocking)
+        self._waiting = Waiting(self._asyncio)
         self._leaves_at = math.inf
         shared.bytes_ahead = BYTES_MAX // max(1, sum(each.concurrency for each in handlers if each.prefetch))
         shared.sizers = {each: Sizer(each.commit_every, each.timeout) for each in handlers if each.commit_every > 1}
@@ -73,6 +75,14 @@ class Supervisor:
             self._consumers.append(ThreadConsumer(handler, self._blocking, self._shared))
 
     async def _is_done(self) -> bool:
+        last_end = self._shared.last_end
+        if not await self._is_idle():
+            return False
+        if await self._waiting.has_any(self._handlers):
+            self._shared.last_end = object()
+        return last_end is self._shared.last_end and await self._is_idle()
+
+    async def _is_idle(self) -> bool:
         last_end = self._shared.last_end
         is_empty = self._shared.until_empty and all(each.empty_after is last_end for each in self._consumers)
         is_blocked = any(each.is_alive and each.work and each.work.is_held for each in self._hanging)

@@ -133,7 +133,7 @@ class HandlerWork(Work):
         if isinstance(ask, wire.ReceiveAt) or ask.begin is None:
             await self._chain.leave_current("receives more messages")
         else:
-            ask.begin.hold = True
+            ask.begin.hold, ask.passes_failed = True, self._chain.passes_failed
         return await super()._receive(session, ask, remote)
 
     def _note_first_receive(self, begun: wire.Begun, answer: wire.Received | wire.ReceivedMany) -> None:

@@ -111,7 +111,7 @@ public final class Message {
         return with(copy -> copy.headers = all);
     }
 
-    /** Sets the order key, of 1 to 128 bytes, or null for none. A keyed queue delivers each key's messages in order. */
+    /** Sets the order key, of 1 to 128 bytes, or null for none. The messages of a key are processed in order. */
     public Message withKey(String value) {
         if (value != null) {
             checkKey(value.getBytes(UTF_8));

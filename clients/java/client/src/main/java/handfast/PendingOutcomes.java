@@ -51,7 +51,7 @@ final class PendingOutcomes {
                 Server.LOG.log(System.Logger.Level.WARNING,
                     resource + " has reported a commit that the server has not confirmed", error);
                 if (error instanceof UnknownOutcomeException) {
-                    // The others would take as long. The session closes, so receives in order wait for them all (Q31).
+                    // The others would take as long. The session closes, so receives wait for them all (Q31).
                     pending.clear();
                 }
             } finally {

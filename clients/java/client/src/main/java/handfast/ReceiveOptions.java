@@ -11,32 +11,29 @@ public final class ReceiveOptions {
     final byte[] key;
     final String selector;
     final Stop stop;
-    final boolean inOrder;
     final long handlerTimeoutMs;
 
-    private ReceiveOptions(
-            long waitMs, byte[] key, String selector, Stop stop, boolean inOrder, long handlerTimeoutMs) {
+    private ReceiveOptions(long waitMs, byte[] key, String selector, Stop stop, long handlerTimeoutMs) {
         this.waitMs = waitMs;
         this.key = key;
         this.selector = selector;
         this.stop = stop;
-        this.inOrder = inOrder;
         this.handlerTimeoutMs = handlerTimeoutMs;
     }
 
     /** Waits this long for a message, but not beyond the timeout of a transaction that has begun. */
     public static ReceiveOptions waiting(Duration wait) {
-        return new ReceiveOptions(Clock.waitMs(wait), null, null, null, false, 0);
+        return new ReceiveOptions(Clock.waitMs(wait), null, null, null, 0);
     }
 
-    /** Receives only messages with this order key. The queue must be ordered by key or by correlation ID. */
+    /** Receives only messages with this order key, or with this correlation ID if the queue is ordered by that. */
     public ReceiveOptions withKey(String wanted) {
         return withKey(wanted.getBytes(UTF_8));
     }
 
     /** The same for a correlation ID that is not text. */
     public ReceiveOptions withKey(byte[] wanted) {
-        return new ReceiveOptions(waitMs, Message.checkKey(wanted.clone()), selector, stop, inOrder, handlerTimeoutMs);
+        return new ReceiveOptions(waitMs, Message.checkKey(wanted.clone()), selector, stop, handlerTimeoutMs);
     }
 
     /**
@@ -47,21 +44,12 @@ public final class ReceiveOptions {
      * <p>It is refused with {@link RefusedException#TOO_MUCH} if too many different selectors wait on the queue.
      */
     public ReceiveOptions withSelector(String text) {
-        return new ReceiveOptions(waitMs, key, Objects.requireNonNull(text, "text"), stop, inOrder, handlerTimeoutMs);
+        return new ReceiveOptions(waitMs, key, Objects.requireNonNull(text, "text"), stop, handlerTimeoutMs);
     }
 
     /** Lets another thread end the wait. The transaction remains usable. */
     public ReceiveOptions withStop(Stop signal) {
-        return new ReceiveOptions(
-            waitMs, key, selector, Objects.requireNonNull(signal, "signal"), inOrder, handlerTimeoutMs);
-    }
-
-    /**
-     * Waits for a message that is delayed for a retry instead of passing it, unless another such receive waits for it
-     * already. A single consumer then keeps the queue's order. A server that is too old for this passes the message.
-     */
-    public ReceiveOptions inOrder() {
-        return new ReceiveOptions(waitMs, key, selector, stop, true, handlerTimeoutMs);
+        return new ReceiveOptions(waitMs, key, selector, Objects.requireNonNull(signal, "signal"), handlerTimeoutMs);
     }
 
     /**
@@ -70,7 +58,7 @@ public final class ReceiveOptions {
      * until the rollback or ten seconds after a second timeout.
      */
     public ReceiveOptions withHandlerTimeout(Duration timeout) {
-        return new ReceiveOptions(waitMs, key, selector, stop, inOrder, Clock.millis("timeout", timeout));
+        return new ReceiveOptions(waitMs, key, selector, stop, Clock.millis("timeout", timeout));
     }
 
     boolean isStopped() {

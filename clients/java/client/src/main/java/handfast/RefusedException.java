@@ -44,7 +44,7 @@ public final class RefusedException extends RequestException {
     public static final int HEURISTIC_ROLLBACK = Wire.RefusalCode.HEURISTIC_ROLLBACK;
     /** The token is used, forged, late or of another server. */
     public static final int TOKEN_INVALID = Wire.RefusalCode.TOKEN_INVALID;
-    /** The selector is malformed, or its queue is keyed and cannot take it. */
+    /** The selector is malformed, or its queue has strict order. */
     public static final int SELECTOR_INVALID = Wire.RefusalCode.SELECTOR_INVALID;
     /** The server does not serve this request, as a standalone coordinator has no queues. */
     public static final int NOT_HERE = Wire.RefusalCode.NOT_HERE;

@@ -227,8 +227,8 @@ public final class Transaction extends QueueOperations implements AutoCloseable 
 
     /**
      * Commits as {@link #commit} does, and in the same round trip tries to receive the next message of a queue that
-     * this transaction has received from, in a new transaction with the same timeout. That receive never waits, and
-     * is {@linkplain ReceiveOptions#inOrder in order}. If the commit fails, its message returns without blame.
+     * this transaction has received from, in a new transaction with the same timeout. That receive never waits.
+     * If the commit fails, its message returns without blame.
      *
      * @return null if the caller has to receive as usual. That does not mean that the queue is empty: the message may
      *     be large or have failed before, other receives may be waiting, this transaction may have a resource, or the

@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: 0d41928a3050d74a130ce15841b1952731790692292979040572fc8503e0890d
+// Digest of its definitions: 2af5decef68d52dfc0c5da4bd7a83730a52031f8cadde41b4ddf0956311dc30d
 package handfast;
 
 /** The fields of the protocol's messages, and the values of its enums. */
@@ -120,7 +120,7 @@ final class Wire {
         Field.Text QUEUE = new Field.Text(2);
         Field.Number WAIT_MS = new Field.Number(3);
         Field.Message BEGIN = new Field.Message(4);
-        Field.Flag IN_ORDER = new Field.Flag(5);
+        Field.Flag PASSES_FAILED = new Field.Flag(6);
     }
 
     interface MessageKey {
@@ -330,11 +330,11 @@ final class Wire {
         Field.Message BEGIN = new Field.Message(4);
         Field.Number MAX = new Field.Number(5);
         Field.Bytes ORDER_KEY = new Field.Bytes(6);
-        Field.Flag IN_ORDER = new Field.Flag(7);
         Field.Number TRANSACTIONS = new Field.Number(8);
         Field.Number BYTES_MAX = new Field.Number(9);
         Field.Text SELECTOR = new Field.Text(10);
         Field.Number IDS_PER_MESSAGE = new Field.Number(11);
+        Field.Flag PASSES_FAILED = new Field.Flag(12);
     }
 
     interface PeekNext {

@@ -163,11 +163,9 @@ final class Work {
             ? new Encoder().message(Wire.ReceiveMany.TRANSACTION, target.name)
                 .text(Wire.ReceiveMany.QUEUE, queue).number(Wire.ReceiveMany.MAX, count)
                 .bytes(Wire.ReceiveMany.ORDER_KEY, options.key).number(Wire.ReceiveMany.WAIT_MS, waitMs)
-                .message(Wire.ReceiveMany.BEGIN, begin).flag(Wire.ReceiveMany.IN_ORDER, options.inOrder)
-                .text(Wire.ReceiveMany.SELECTOR, options.selector)
+                .message(Wire.ReceiveMany.BEGIN, begin).text(Wire.ReceiveMany.SELECTOR, options.selector)
             : new Encoder().message(Wire.Receive.TRANSACTION, target.name).text(Wire.Receive.QUEUE, queue)
-                .number(Wire.Receive.WAIT_MS, waitMs).message(Wire.Receive.BEGIN, begin)
-                .flag(Wire.Receive.IN_ORDER, options.inOrder);
+                .number(Wire.Receive.WAIT_MS, waitMs).message(Wire.Receive.BEGIN, begin);
         earlier.reportAhead();
         Fields answer = target.session.receiveWhile(many ? Ask.RECEIVE_MANY : Ask.RECEIVE, request, wanted);
         return take(target.session, queue, answer, limitMs);
@@ -607,7 +605,7 @@ final class Work {
             Session.Call call = session.startWithNext(Ask.RECEIVE_AHEAD, new Encoder()
                 .message(Wire.ReceiveMany.BEGIN, begin).text(Wire.ReceiveMany.QUEUE, queue)
                 .number(Wire.ReceiveMany.TRANSACTIONS, 1).number(Wire.ReceiveMany.MAX, 1)
-                .number(Wire.ReceiveMany.BYTES_MAX, Bodies.PART_BYTES).flag(Wire.ReceiveMany.IN_ORDER, true));
+                .number(Wire.ReceiveMany.BYTES_MAX, Bodies.PART_BYTES));
             Work next = new Work(server, timeoutMs, takeSession, returnSession);
             next.session = session;
             hasSuccessor = true;

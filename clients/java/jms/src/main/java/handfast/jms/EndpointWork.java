@@ -29,7 +29,7 @@ final class EndpointWork extends Work {
 
     @Override
     Delivery receive(Source source, Duration wait, Stop stop) throws JMSException {
-        ReceiveOptions options = source.passingRetries(wait, stop);
+        ReceiveOptions options = source.options(wait, stop);
         if (branch == null) {
             return receiveAlone(source.queue(), options);
         }

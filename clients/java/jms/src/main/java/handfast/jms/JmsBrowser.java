@@ -36,7 +36,7 @@ final class JmsBrowser implements QueueBrowser {
         if (this.selector != null && Errors.checked(client::hasSelectors)) {
             first = PeekOptions.first(PAGE).withSelector(selector);
             correlationId = null;
-            // The check for a receive would refuse most selectors on a keyed queue.
+            // The check for a receive would refuse a selector on a queue in strict order.
             Errors.runChecked(() -> client.peek(queue.getQueueName(), first.after(LAST_PLACE)));
         } else {
             first = PeekOptions.first(PAGE);

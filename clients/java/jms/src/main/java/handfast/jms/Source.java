@@ -30,11 +30,6 @@ record Source(String queue, byte[] key, String selector, Runnable release, Subsc
     }
 
     ReceiveOptions options(Duration wait, Stop stop) {
-        return passingRetries(wait, stop).inOrder();
-    }
-
-    /** The options of a receive that passes a message which waits for its retry, if the queue's order allows it. */
-    ReceiveOptions passingRetries(Duration wait, Stop stop) {
         ReceiveOptions options = ReceiveOptions.waiting(wait).withStop(stop);
         return key != null ? options.withKey(key) : selector != null ? options.withSelector(selector) : options;
     }

@@ -409,7 +409,7 @@ final class Subscriptions {
         return created;
     }
 
-    /** The server changes the order only of an empty queue. */
+    /** With a backlog, the server changes the order only between "queue" and "key". */
     private void setOrder(String queue, String order) {
         try {
             client.setQueue(queue, Map.of(ORDER, order));
