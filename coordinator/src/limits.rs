@@ -67,6 +67,10 @@ pub const BLAME_AWAITED_FOR: Duration = Duration::from_secs(1);
 /// How long the response to a commit waits at most for services to acknowledge phase two (P19).
 pub const PHASE_TWO_ANSWER_MAX: Duration = Duration::from_secs(10);
 
+/// How long a commit at a service waits for databases and participants that have not failed (P200). The rest of
+/// [`PHASE_TWO_ANSWER_MAX`] is for the service.
+pub const ROWS_AWAITED_FOR: Duration = Duration::from_secs(5);
+
 /// The maximum time that an outcome query may wait.
 pub const OUTCOME_WAIT_MAX: Duration = Duration::from_secs(60);
 

@@ -90,9 +90,31 @@ pub enum ResourceRequest {
     /// Lists in one statement the `committed` rows of `user`'s incarnation, and the other rows of its coordinator. The
     /// response is [`ResourceResponse::Listed`] if `user` could attach afterwards, and else that of such an attempt.
     ListMarkers { user: Identity },
-    /// Like `Commit`, for a gRPC service while other branches have yet to commit. A queue manager responds with
-    /// [`ResourceResponse::Deferred`] instead if the branch has received from an ordered queue.
-    CommitUnlessOrdered { xid: Xid },
+    /// Commits prepared branches at a gRPC service in this order. The response is [`ResourceResponse::Committed`], and
+    /// a failure is that of the first branch.
+    CommitMany { commits: Vec<BranchCommit> },
+}
+
+/// The limit of [`ResourceRequest::CommitMany`], which then has about 100 kB.
+pub const COMMITS_AT_ONCE_MAX: usize = 1_000;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BranchCommit {
+    pub xid: Xid,
+    /// Whether a database or participant has yet to commit. Nothing that the branch has sent may be visible until it is
+    /// committed again without `hold`.
+    pub hold: bool,
+}
+
+/// What has become of a [`BranchCommit`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CommitResult {
+    Done,
+    /// The branch has committed. Its messages have their positions, but they and its keys wait for the release.
+    Held,
+    /// The branch is still prepared, because the service cannot hold it.
+    Deferred,
+    Heuristic(Heuristic),
 }
 
 /// The state of a `committed` marker row.
@@ -134,8 +156,8 @@ pub enum ResourceResponse {
     FencedAll(Vec<Outcome>),
     /// Keys in ascending order. From [`LISTED_MARKERS_MAX`] on, some may be left out.
     Listed(Vec<GlobalId>),
-    /// The branch is still prepared.
-    Deferred,
+    /// The results of the request's first branches, at least one. The others were not committed.
+    Committed(Vec<CommitResult>),
 }
 
 /// A request that produced no response. The request may or may not have taken effect, and is retried.

@@ -60,7 +60,10 @@ pub use blame::{AbortCause, Blame, CountedBlame};
 pub use byte_count::{ByteCountError, exact_byte_count, parse_byte_count, show_byte_count};
 #[allow(deprecated)]
 pub use call::{Ask, LISTED_MARKERS_MAX, Told};
-pub use call::{CallFailed, Identity, MarkerState, ResourceRequest, ResourceResponse};
+pub use call::{
+    BranchCommit, COMMITS_AT_ONCE_MAX, CallFailed, CommitResult, Identity, MarkerState, ResourceRequest,
+    ResourceResponse,
+};
 pub use caller::{Caller, ConnectionId, RequestId, UserId, UserName, UserNameError};
 pub use condition::condition_mistake;
 pub use dead_letter::{DeadLetter, DeadLetterReason, UnknownReason};

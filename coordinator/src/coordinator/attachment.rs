@@ -40,10 +40,10 @@ pub(super) struct Attachment {
     /// Calls that wait because the resource is not attached or the concurrency limit is reached.
     pub queue: VecDeque<ResourceCall>,
     pub running: usize,
-    /// Commits that a service has not been notified of, in decision order (P19).
+    /// Commits that a service has not completed, in decision order (P19).
     pub ordered: BTreeMap<u64, GlobalId>,
-    /// The commit that the service is being notified of now.
-    pub notifying: Option<GlobalId>,
+    /// Whether a call with some of them is in flight.
+    pub is_committing: bool,
     pub sweep: Sweep,
     /// Transactions whose marker row is being queried. The row must not be deleted meanwhile.
     pub fencing: BTreeSet<GlobalId>,
@@ -129,7 +129,7 @@ impl Attachment {
             queue: VecDeque::new(),
             running: 0,
             ordered: BTreeMap::new(),
-            notifying: None,
+            is_committing: false,
             sweep: Sweep::default(),
             fencing: BTreeSet::new(),
             markers: Markers::default(),

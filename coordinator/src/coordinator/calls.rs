@@ -1,13 +1,13 @@
 //! Calls to resources. Calls are queued until the resource is attached, and only a bounded number run concurrently.
 //! Each response is routed to its handler.
 
-use handfast_mutants::{Mutant, is};
 use handfast_protocol::marker::{Anchor, absence_row};
-use handfast_protocol::{GlobalId, MarkerCheck, Outcome, RequestId, ResourceKind, ResourceName, Xid};
+use handfast_protocol::{BranchCommit, GlobalId, MarkerCheck, Outcome, RequestId, ResourceKind, ResourceName, Xid};
 use handfast_store::StoreError;
 
 use super::adoption::Adopter;
 use super::attachment::AttachState;
+use super::ordered_commits::results_fit;
 use super::transaction::{BranchPhase, Phase};
 use super::{Action, Context, Coordinator};
 use crate::limits::CALLS_MAX;
@@ -32,6 +32,10 @@ pub(super) enum ResourceCall {
     /// Phase two of a recorded transaction.
     Notify {
         id: GlobalId,
+    },
+    /// Commits at a service in decision order, each with whether it is held (P19, P200).
+    CommitMany {
+        commits: Vec<(GlobalId, bool)>,
     },
     Fence {
         id: GlobalId,
@@ -121,12 +125,12 @@ impl Coordinator {
             if attachment.attach_state != AttachState::Attached || attachment.running >= CALLS_MAX {
                 return;
             }
-            if attachment.notifying.is_none()
-                && let Some(id) = self.next_commit(cx.now, name)
+            if !attachment.is_committing
+                && let Some(commits) = self.next_commits(name)
             {
                 let attachment = self.attachments.get_mut(name).expect("it was there above");
-                attachment.notifying = Some(id);
-                attachment.queue.push_back(ResourceCall::Notify { id });
+                attachment.is_committing = true;
+                attachment.queue.push_front(ResourceCall::CommitMany { commits });
             }
             let next = self.attachments[name].queue.iter().position(|queued| !self.overlaps_check(name, queued));
             let Some(purpose) = next.and_then(|next| self.attachments.get_mut(name)?.queue.remove(next)) else {
@@ -162,12 +166,13 @@ impl Coordinator {
             }
             ResourceCall::Prepare { id } => ResourceRequest::Prepare { xid: xid(*id) },
             ResourceCall::Notify { id } => match self.transactions.get(id).map(|transaction| transaction.phase) {
-                Some(Phase::Ending { outcome: Outcome::Committed }) if self.transactions[id].may_defer(name) => {
-                    ResourceRequest::CommitUnlessOrdered { xid: xid(*id) }
-                }
                 Some(Phase::Ending { outcome: Outcome::Committed }) => ResourceRequest::Commit { xid: xid(*id) },
                 _ => self.rollback_request(*id, name),
             },
+            ResourceCall::CommitMany { commits } => {
+                let commits = commits.iter().map(|&(id, hold)| BranchCommit { xid: xid(id), hold }).collect();
+                ResourceRequest::CommitMany { commits }
+            }
             ResourceCall::Fence { id } => {
                 self.attachments.get_mut(name).expect("only attached resources are called").fencing.insert(*id);
                 ResourceRequest::Fence { id: *id }
@@ -223,6 +228,7 @@ impl Coordinator {
             | ResourceCall::ListMarkers { .. }
             | ResourceCall::Scan
             | ResourceCall::Prepare { .. }
+            | ResourceCall::CommitMany { .. }
             | ResourceCall::LookUpBranch { .. }
             | ResourceCall::CheckBeforeGo { .. }
             | ResourceCall::CheckPrepares { .. }
@@ -292,6 +298,7 @@ impl Coordinator {
             ResourceCall::Scan => self.scanned(cx, &name, result)?,
             ResourceCall::Prepare { id } => self.voted(cx, id, &name, result)?,
             ResourceCall::Notify { id } => self.notified(cx, id, &name, result),
+            ResourceCall::CommitMany { commits } => self.committed_many(cx, &name, &commits, result),
             ResourceCall::LookUpMarker { id } => self.marker_looked_up(cx, id, &name, result),
             ResourceCall::LookUpBranch { id } => self.branch_looked_up(cx, id, &name, result)?,
             ResourceCall::Fence { id } => self.fenced(cx, id, &name, result)?,
@@ -315,12 +322,6 @@ impl Coordinator {
         }
         self.dispatch_calls(cx, &name);
         Ok(())
-    }
-
-    /// Whether the resource's branches must be notified in decision order (P19).
-    pub(super) fn is_ordered(&self, name: &ResourceName) -> bool {
-        let is_service = |attachment: &super::attachment::Attachment| attachment.resource.kind == ResourceKind::Service;
-        self.attachments.get(name).is_some_and(is_service) && !is(Mutant::NotifiesOutOfOrder)
     }
 }
 
@@ -348,7 +349,9 @@ fn check_response_type(
         ResourceCall::LookUpMarker { .. } => matches!(reply, ResourceResponse::Checked(_)),
         ResourceCall::Scan | ResourceCall::LookUpBranch { .. } => matches!(reply, ResourceResponse::Scanned(_)),
         ResourceCall::Prepare { .. } => matches!(reply, ResourceResponse::Voted(_) | ResourceResponse::Unable),
-        ResourceCall::Notify { .. } if reply == ResourceResponse::Deferred => true,
+        ResourceCall::CommitMany { commits } => {
+            matches!(&reply, ResourceResponse::Committed(results) if results_fit(commits, results))
+        }
         ResourceCall::Notify { .. } | ResourceCall::Undo { .. } | ResourceCall::Sweep { .. } => {
             matches!(reply, ResourceResponse::Done | ResourceResponse::Heuristic(_))
         }

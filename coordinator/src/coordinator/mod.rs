@@ -27,6 +27,7 @@ mod losses;
 mod markers;
 mod note;
 mod operator;
+mod ordered_commits;
 mod outcomes;
 mod overruns;
 mod phase_two;
@@ -362,6 +363,7 @@ impl Coordinator {
                 Timer::Open(id) => self.open_is_late(cx, id),
                 Timer::Blame(id) => self.blame_is_late(cx, id),
                 Timer::Notify(id, name) => self.retry_notify(cx, id, &name),
+                Timer::Rows(id) => self.rows_are_late(cx, id),
                 Timer::PhaseTwo(id) => self.phase_two_is_late(cx, id),
                 Timer::Abort(id) => self.respond_to_aborted(cx, id),
                 Timer::Resolvers(id) => self.respond_to_resolvers(cx, id),

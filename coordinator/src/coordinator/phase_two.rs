@@ -9,10 +9,7 @@ use super::timer::{Timer, backoff};
 use super::transaction::{BranchPhase, LiveBranch, LiveTransaction, Phase};
 use super::{Context, Coordinator};
 use crate::limits::PHASE_TWO_ANSWER_MAX;
-use crate::{
-    CallFailed, Command, Done, KnownOutcome, Refused, RequestRefused, ResourceResponse, Response, TransactionState,
-    state,
-};
+use crate::{CallFailed, Command, Done, KnownOutcome, Refused, RequestRefused, ResourceResponse, Response, state};
 
 /// Whether a branch's heuristic outcome matches the decision, in which case there is no damage (XA+ 2.3.3).
 pub(super) fn agrees(outcome: Outcome, heuristic: Heuristic) -> bool {
@@ -55,54 +52,34 @@ impl Coordinator {
             transaction.deadline = cx.now.after(PHASE_TWO_ANSWER_MAX);
             self.timers.set(transaction.deadline, Timer::PhaseTwo(id));
         }
+        self.await_rows(cx.now, id);
         self.respond_if_acknowledged(cx, id, outcome);
         for name in open {
-            self.notify(cx, id, outcome, &name);
+            if is(Mutant::ForgetsBeforeAcknowledged) {
+                self.acknowledge(cx, id, &name, None, None);
+            }
+            self.notify(cx, id, &name);
         }
         self.await_branches(cx, id);
     }
 
-    fn notify(&mut self, cx: &mut Context<'_>, id: GlobalId, outcome: Outcome, name: &ResourceName) {
-        if is(Mutant::ForgetsBeforeAcknowledged) {
-            self.acknowledge(cx, id, name, None, None);
-        }
-        if outcome == Outcome::Committed && self.is_ordered(name) {
-            let decision = cx.state.transaction(id).map_or(0, |record| record.decision);
-            if let Some(attachment) = self.attachments.get_mut(name) {
-                attachment.ordered.insert(decision, id);
+    fn notify(&mut self, cx: &mut Context<'_>, id: GlobalId, name: &ResourceName) {
+        let Some(attachment) = self.attachments.get_mut(name) else { return };
+        let is_ordered = attachment.resource.kind == ResourceKind::Service && !is(Mutant::NotifiesOutOfOrder);
+        match cx.state.transaction(id).filter(|record| is_ordered && record.outcome == Some(Outcome::Committed)) {
+            Some(record) => {
+                attachment.ordered.insert(record.decision, id);
+                self.dispatch_calls(cx, name);
             }
-            self.dispatch_calls(cx, name);
-        } else {
-            self.enqueue(cx, name, ResourceCall::Notify { id });
+            None => self.enqueue(cx, name, ResourceCall::Notify { id }),
         }
-    }
-
-    /// Returns the commit that a service gets next (P19). One that it has deferred holds up the later ones only until
-    /// a branch fails or the commit is late, so that a database that is down does not stop the whole service (P186).
-    pub(super) fn next_commit(&self, now: Timestamp, name: &ResourceName) -> Option<GlobalId> {
-        for id in self.attachments[name].ordered.values() {
-            let deferred = |found: &&LiveTransaction| found.may_defer(name) && found.branches[name].has_deferred;
-            match self.transactions.get(id).filter(deferred) {
-                None => return Some(*id),
-                Some(found) if now < found.deadline && found.state() == TransactionState::Committing => return None,
-                Some(_) => {}
-            }
-        }
-        None
-    }
-
-    /// Goes on with the commits at the services that have deferred this one.
-    fn resume_services(&mut self, cx: &mut Context<'_>, id: GlobalId) {
-        let branches = self.transactions.get(&id).into_iter().flat_map(|transaction| &transaction.branches);
-        let names: Vec<_> = branches.filter(|(_, branch)| branch.has_deferred).map(|(name, _)| name.clone()).collect();
-        names.iter().for_each(|name| self.dispatch_calls(cx, name));
     }
 
     pub(super) fn retry_notify(&mut self, cx: &mut Context<'_>, id: GlobalId, name: &ResourceName) {
         let found = self.transactions.get_mut(&id).and_then(|transaction| transaction.branches.get_mut(name));
         if let Some(branch) = found.filter(|branch| branch.phase == BranchPhase::NotifyFailed) {
             branch.phase = BranchPhase::Notifying;
-            self.enqueue(cx, name, ResourceCall::Notify { id });
+            self.notify(cx, id, name);
         }
     }
 
@@ -117,7 +94,6 @@ impl Coordinator {
     ) {
         match result {
             Err(CallFailed::Unreachable { .. } | CallFailed::TimedOut { .. } | CallFailed::WrongResource { .. }) => {}
-            Ok(ResourceResponse::Deferred) => return self.deferred(cx, id, name),
             _ => self.unorder(cx, id, name),
         }
         let Some(Phase::Ending { outcome }) = self.transactions.get(&id).map(|found| found.phase) else {
@@ -135,7 +111,9 @@ impl Coordinator {
                 branch.failure = Some(failure);
                 let again = cx.now.after(backoff(branch.attempts));
                 self.timers.set(again, Timer::Notify(id, name.clone()));
-                self.resume_services(cx, id);
+                if branch.kind != ResourceKind::Service {
+                    self.rows_are_late(cx, id);
+                }
                 return self.respond_to_resolvers(cx, id);
             }
             Ok(ResourceResponse::Heuristic(heuristic)) => Some(heuristic),
@@ -156,17 +134,6 @@ impl Coordinator {
             self.respond_if_acknowledged(cx, id, outcome);
         }
         self.resume_services(cx, id);
-    }
-
-    fn deferred(&mut self, cx: &Context<'_>, id: GlobalId, name: &ResourceName) {
-        self.unorder(cx, id, name);
-        let found = self.transactions.get_mut(&id).and_then(|transaction| transaction.branches.get_mut(name));
-        if let Some(branch) = found.filter(|branch| branch.phase == BranchPhase::Notifying)
-            && let Some((attachment, record)) = self.attachments.get_mut(name).zip(cx.state.transaction(id))
-        {
-            (branch.has_deferred, branch.failure) = (true, None);
-            attachment.ordered.insert(record.decision, id);
-        }
     }
 
     pub(super) fn acknowledge(
@@ -209,7 +176,9 @@ impl Coordinator {
         }
         branch.phase = BranchPhase::Acknowledged;
         self.leave(cx, id, name);
+        // An operator may have given up on the branch, which others have waited for.
         self.resume_services(cx, id);
+        self.dispatch_calls(cx, name);
         if cx.state.transaction(id).is_none_or(|record| record.ended().is_some()) {
             self.retire(cx, id, outcome);
         } else {
@@ -217,7 +186,7 @@ impl Coordinator {
         }
     }
 
-    fn respond_if_acknowledged(&mut self, cx: &mut Context<'_>, id: GlobalId, outcome: Outcome) {
+    pub(super) fn respond_if_acknowledged(&mut self, cx: &mut Context<'_>, id: GlobalId, outcome: Outcome) {
         let transaction = self.transactions.get_mut(&id).expect("the caller found it");
         if !transaction.waits_for_services() {
             let mut pending = std::mem::take(&mut transaction.committers);
@@ -236,7 +205,6 @@ impl Coordinator {
         let response = Ok(Response::Outcome(KnownOutcome::Undecided(transaction.state())));
         let committers = std::mem::take(&mut transaction.committers);
         self.respond_all(cx, committers, &response);
-        self.resume_services(cx, id);
     }
 
     /// Retires a transaction whose branches have all completed. Only its outcome is retained, or its heuristic outcome
@@ -257,19 +225,6 @@ impl Coordinator {
         }
         self.respond_all(cx, transaction.committers, &response);
         self.respond_all(cx, transaction.watchers, &response);
-    }
-
-    /// Removes a commit from a service's ordered list of pending notifications.
-    pub(super) fn unorder(&mut self, cx: &Context<'_>, id: GlobalId, name: &ResourceName) {
-        let Some(attachment) = self.attachments.get_mut(name) else {
-            return;
-        };
-        if attachment.notifying == Some(id) {
-            attachment.notifying = None;
-        }
-        if let Some(record) = cx.state.transaction(id) {
-            attachment.ordered.remove(&record.decision);
-        }
     }
 
     /// Resumes a transaction of an earlier leadership: notifies the branches if it is decided. The
@@ -309,11 +264,8 @@ impl Coordinator {
             }
             transaction.branches.insert(recorded.resource.clone(), LiveBranch::new(kind, phase));
         }
-        if transaction.branches.keys().any(|name| transaction.may_defer(name)) {
-            transaction.deadline = now.after(PHASE_TWO_ANSWER_MAX);
-            self.timers.set(transaction.deadline, Timer::PhaseTwo(id));
-        }
         self.transactions.insert(id, transaction);
+        self.await_rows(now, id);
     }
 }
 

@@ -12,6 +12,7 @@ use super::attachment::AttachState;
 use super::calls::ResourceCall;
 use super::note::Note;
 use super::timer::Timer;
+use super::transaction::LiveTransaction;
 use super::{Action, Context, Coordinator};
 use crate::limits::{SCAN_PERIOD, SCANNED_BRANCHES_MAX, SWEEP_AGE};
 use crate::state::Recorded;
@@ -119,6 +120,10 @@ impl Coordinator {
                 continue;
             }
             let id = GlobalId::try_from(&xid).expect("only branches of our own are seen");
+            // An operator has given up on the service, but its messages still wait for the rows (P200).
+            if is_service && self.transactions.get(&id).is_some_and(LiveTransaction::awaits_rows) {
+                continue;
+            }
             let is_recorded = cx.state.transaction(id).is_some();
             let purpose = match cx.state.outcome(cx.store, id)? {
                 Recorded::Delegated => continue,

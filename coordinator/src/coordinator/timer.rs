@@ -26,6 +26,8 @@ pub(super) enum Timer {
     Blame(GlobalId),
     /// Retries the notification of a branch.
     Notify(GlobalId, ResourceName),
+    /// The commit at services stops waiting for databases and participants, and is held instead (P200).
+    Rows(GlobalId),
     /// The response to a commit stops waiting for services (P19).
     PhaseTwo(GlobalId),
     /// The response to a rollback stops waiting for services (P117).

@@ -85,6 +85,8 @@ pub(super) struct LiveTransaction {
     pub attempts: u32,
     /// Why the last query of its marker has failed.
     pub failure: Option<CallFailed>,
+    /// Whether a database or participant has failed to commit, or has taken long (P200).
+    pub has_late_rows: bool,
     pub reached: StepTimes,
 }
 
@@ -186,8 +188,17 @@ pub(super) struct LiveBranch {
     pub failure: Option<CallFailed>,
     /// Whether the branch reported heuristic damage that is not logged yet.
     pub is_damaged: bool,
-    /// Whether the service has answered that it commits only after the databases and participants (P186).
-    pub has_deferred: bool,
+    /// What the service has answered to a commit with a hold.
+    pub hold: Option<Hold>,
+}
+
+/// How a service keeps a branch invisible until the databases and participants have committed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Hold {
+    /// The branch has committed, and awaits its release (P200).
+    Held,
+    /// The branch is still prepared (P202).
+    Deferred,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -237,6 +248,7 @@ impl LiveTransaction {
             awaits: Awaits::Query,
             attempts: 0,
             failure: None,
+            has_late_rows: false,
             reached: StepTimes::default(),
         }
     }
@@ -274,10 +286,11 @@ impl LiveTransaction {
 
     /// Whether the commit must not be reported yet. Either a service, such as another queue manager, has not applied
     /// the decision, so reads there would miss the transaction (P19), or a branch has heuristic damage that is not
-    /// logged yet.
+    /// logged yet. Held messages count as applied once their rows are late (P200).
     pub fn waits_for_services(&self) -> bool {
         let unacknowledged = |branch: &LiveBranch| {
-            let is_open = !branch.kind.is_database() && branch.phase.is_open();
+            let stays_held = branch.hold == Some(Hold::Held) && self.has_late_rows && self.awaits_rows();
+            let is_open = !branch.kind.is_database() && branch.phase.is_open() && !stays_held;
             is_open || branch.is_damaged && branch.phase == BranchPhase::Acknowledging
         };
         self.phase == Phase::Ending { outcome: Outcome::Committed }
@@ -285,17 +298,23 @@ impl LiveTransaction {
             && !is(Mutant::RespondsBeforeServices)
     }
 
-    /// Whether `name` is a service, and a database or participant has yet to commit (P186).
-    pub fn may_defer(&self, name: &ResourceName) -> bool {
-        let is_service = |branch: &LiveBranch| branch.kind == ResourceKind::Service;
-        self.branches.get(name).is_some_and(is_service)
-            && self.branches.values().any(|branch| !is_service(branch) && branch.phase.is_open())
+    /// Whether a service must not show the transaction's messages, because a database or participant has yet to commit
+    /// (P200).
+    pub fn awaits_rows(&self) -> bool {
+        let is_open = |branch: &LiveBranch| branch.kind != ResourceKind::Service && branch.phase.is_open();
+        self.branches.values().any(is_open) && !is(Mutant::CommitsBesideDatabases)
+    }
+
+    /// The services that have yet to complete phase two.
+    pub fn open_services(&self) -> impl Iterator<Item = &ResourceName> {
+        let is_open = |branch: &LiveBranch| branch.kind == ResourceKind::Service && branch.phase.is_open();
+        self.branches.iter().filter(move |(_, branch)| is_open(branch)).map(|(name, _)| name)
     }
 }
 
 impl LiveBranch {
     pub fn new(kind: ResourceKind, phase: BranchPhase) -> LiveBranch {
-        LiveBranch { kind, phase, attempts: 0, failure: None, is_damaged: false, has_deferred: false }
+        LiveBranch { kind, phase, attempts: 0, failure: None, is_damaged: false, hold: None }
     }
 }
 

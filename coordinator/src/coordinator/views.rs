@@ -5,7 +5,7 @@ use handfast_store::StoreError;
 
 use super::attachment::AttachState;
 use super::suggestion::{Waits, suggestion};
-use super::transaction::{Awaits, BranchPhase, LiveBranch, LiveTransaction, Phase, RowLoss};
+use super::transaction::{Awaits, BranchPhase, Hold, LiveBranch, LiveTransaction, Phase, RowLoss};
 use super::{Context, Coordinator, Ended};
 use crate::limits::{CALLS_MAX, LISTED_MAX, OPEN_TRANSACTIONS_MAX};
 use crate::state::{self, Recorded};
@@ -271,6 +271,9 @@ fn branch_state(phase: Phase, branch: &LiveBranch) -> &'static str {
         BranchPhase::ReadOnly => "read-only",
         BranchPhase::Refused => "refused",
         BranchPhase::Notifying | BranchPhase::NotifyFailed if rolled_back => "prepared, to be rolled back",
+        BranchPhase::Notifying | BranchPhase::NotifyFailed if branch.hold == Some(Hold::Held) => {
+            "committed, messages held"
+        }
         BranchPhase::Notifying | BranchPhase::NotifyFailed => "prepared, to be committed",
         BranchPhase::Acknowledging | BranchPhase::Acknowledged if rolled_back => "rolled back",
         BranchPhase::Acknowledging | BranchPhase::Acknowledged => "committed",

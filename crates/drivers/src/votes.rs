@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use handfast_db::limits::SCAN_BRANCHES;
-use handfast_protocol::{Heuristic, Identity, PrepareVote, ResourceRequest, ResourceResponse, Xid};
+use handfast_protocol::{CommitResult, Heuristic, Identity, PrepareVote, ResourceRequest, ResourceResponse, Xid};
 use tokio::time::Instant;
 
 /// How long a branch is assumed to stay prepared. A service can restart between two calls, so that none fails.
@@ -44,12 +44,17 @@ impl Votes {
             }
             (
                 ResourceRequest::Commit { xid }
-                | ResourceRequest::CommitUnlessOrdered { xid }
                 | ResourceRequest::Rollback { xid }
                 | ResourceRequest::Abort { xid, .. },
                 _,
             ) => {
                 votes.remove(xid);
+            }
+            (ResourceRequest::CommitMany { commits }, Some(ResourceResponse::Committed(results))) => {
+                for (commit, _) in commits.iter().zip(results).filter(|(_, result)| **result != CommitResult::Deferred)
+                {
+                    votes.remove(&commit.xid);
+                }
             }
             _ => {}
         }

@@ -202,8 +202,12 @@ mutants! {
     RespondsBeforeServices = "responds-before-services",
     /// Services are notified of commits out of order (P19).
     NotifiesOutOfOrder = "notifies-out-of-order",
-    /// A queue manager releases a key although its coordinator's databases have yet to commit (P186).
+    /// A queue manager is told to commit without a hold, although its coordinator's databases have yet to commit (P200).
     CommitsBesideDatabases = "commits-beside-databases",
+    /// A queue manager ignores the hold of a commit (P200).
+    IgnoresHold = "ignores-hold",
+    /// A queue manager applies the commits of one call in reverse order (P19).
+    CommitsBackwards = "commits-backwards",
     /// The coordinator attaches to a resource that is ahead of it or does not know it, without an operator's approval
     /// (P3).
     AdoptsWithoutOperator = "adopts-without-operator",

@@ -7,6 +7,7 @@
 use bytes::Bytes;
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{GlobalId, Outcome, Xid};
+use handfast_queue::leader::{Manager, Request};
 use handfast_queue::{Command, ForeignCommand};
 use handfast_store::{Family, Overlay, Store, StoreError};
 use uuid::Uuid;
@@ -61,14 +62,40 @@ impl State {
             {
                 remember(overlay, self.scope_of(xid), xid, COMMITTED_BRANCHES_KEPT)
             }
+            // The record of the commit may have been dropped while the branch was held.
+            Command::Release { xid } if self.queue.awaits_release(xid) => {
+                remember(overlay, self.scope_of(xid), xid, COMMITTED_BRANCHES_KEPT)
+            }
             _ => Ok(()),
         }
     }
 
+    /// Returns the branch that the request commits first, if it is lost. Before a later one, the request is cut off.
+    pub(crate) fn lost_branch(
+        &self,
+        store: &dyn Store,
+        manager: &Manager,
+        request: &mut Request,
+    ) -> Result<Option<Xid>, StoreError> {
+        let is_lost = |xid: &Xid| if manager.knows(xid) { Ok(false) } else { self.has_lost(store, xid) };
+        match request {
+            Request::Commit { xid, one_phase: false } => Ok(is_lost(xid)?.then(|| xid.clone())),
+            Request::CommitMany { commits } => {
+                let mut kept = 0;
+                while kept < commits.len() && !is_lost(&commits[kept].xid)? {
+                    kept += 1;
+                }
+                let lost = commits.drain(kept..).next();
+                Ok(lost.filter(|_| kept == 0).map(|commit| commit.xid))
+            }
+            _ => Ok(None),
+        }
+    }
+
     /// Whether the store should have a trace of a branch that its coordinator commits, and has none.
-    pub(crate) fn has_lost(&self, store: &dyn Store, xid: &Xid) -> Result<bool, StoreError> {
+    fn has_lost(&self, store: &dyn Store, xid: &Xid) -> Result<bool, StoreError> {
         let has = |key: &[u8]| store.get(Family::State, key).map(|value| value.is_some());
-        let is_here = self.queue.is_prepared(xid) || self.queue.forced(xid).is_some();
+        let is_here = self.queue.is_prepared(xid) || self.queue.awaits_release(xid) || self.queue.forced(xid).is_some();
         // P73 must hold by itself, because a store below the level has no such records.
         let is_unchecked = is(Mutant::ConfirmsUnknownCommits) || is(Mutant::AbsenceUnasked);
         if is_here || self.level() < LEVEL || has(&branch_key(xid))? || is_unchecked {

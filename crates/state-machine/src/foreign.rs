@@ -26,6 +26,10 @@ impl State {
     /// Branches of other Handfast coordinators are prepared and completed through `ResourceManager`; their clients may
     /// only start them, end their work, and roll them back before the prepare.
     pub(crate) fn reserved_xid<'a>(&self, manager: &Manager, req: &'a Request, via: Via) -> Option<&'a Xid> {
+        let is_reserved = |xid: &Xid, decides: bool| {
+            let is_handfasts = xid.format_id == Xid::FORMAT_HANDFAST;
+            (self.is_local(xid) || is_handfasts && decides && via == Via::Session) && !is(Mutant::EndsForAnybody)
+        };
         let (xid, decides) = match req {
             Request::Start { xid, .. }
             | Request::Join { xid }
@@ -35,13 +39,13 @@ impl State {
             Request::Prepare { xid }
             | Request::Abort { xid, .. }
             | Request::Commit { xid, .. }
-            | Request::CommitUnlessOrdered { xid }
             | Request::Forget { xid } => (xid, true),
+            Request::CommitMany { commits } => {
+                return commits.iter().map(|commit| &commit.xid).find(|xid| is_reserved(xid, true));
+            }
             _ => return None,
         };
-        let is_handfasts = xid.format_id == Xid::FORMAT_HANDFAST;
-        let is_reserved = self.is_local(xid) || is_handfasts && decides && via == Via::Session;
-        (is_reserved && !is(Mutant::EndsForAnybody)).then_some(xid)
+        is_reserved(xid, decides).then_some(xid)
     }
 
     /// Implements `xa_recover` for one coordinator: returns its prepared, forced and `held` branches in xid order (D9,
@@ -69,24 +73,24 @@ impl State {
         held
     }
 
-    /// Whether the transaction has a prepared or forced branch here.
+    /// Whether the transaction has a prepared, held or forced branch here.
     pub(crate) fn has_recoverable(&self, id: GlobalId) -> bool {
         let before = id.branch(Bqual::new(Bytes::new()).expect("no bytes are below the limit"));
         self.queue.recoverable_after(Some(&before)).next().is_some_and(|xid| GlobalId::try_from(xid) == Ok(id))
     }
 
-    /// Returns one page of the foreign branches that are prepared or forced. With `unprepared`, the leader's memory,
-    /// the other ones are included.
+    /// Returns one page of the foreign branches that are prepared, held or forced, and with `unprepared` the others too.
     pub(crate) fn foreign_branches(
         &self,
-        unprepared: Option<&Manager>,
+        manager: &Manager,
+        unprepared: bool,
         now: Timestamp,
         after: Option<&Xid>,
         limit: usize,
     ) -> Vec<ForeignBranch> {
         let limit = limit.min(FOREIGN_PAGE_MAX);
         let mut found = BTreeMap::new();
-        let live = unprepared.into_iter().flat_map(|manager| manager.unprepared_after(after));
+        let live = manager.unprepared_after(after).take_while(|_| unprepared);
         for branch in live.filter(|branch| !self.is_local(branch.xid)).take(limit) {
             let (is_active, deadline, received) = (branch.is_active, branch.deadline, branch.received as u64);
             found.insert(branch.xid, (branch.started_at, ForeignState::Unprepared { is_active, deadline, received }));
@@ -99,7 +103,8 @@ impl State {
                 )
             });
             let forced = self.queue.forced(xid).map(|forced| (forced.at, ForeignState::Forced(forced.outcome)));
-            found.extend(prepared.or(forced).map(|found| (xid, found)));
+            let held = || (manager.held_since(xid).unwrap_or(now), ForeignState::Held);
+            found.insert(xid, prepared.or(forced).unwrap_or_else(held));
         }
         let view =
             |(xid, (since, state)): (&Xid, _)| ForeignBranch { xid: xid.clone(), since, age: now.since(since), state };

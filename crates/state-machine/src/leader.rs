@@ -278,8 +278,8 @@ impl Leader {
                 Ok(())
             }
             Request::ListForeign { unprepared, after, limit } => {
-                let unprepared = unprepared.then_some(&self.manager);
-                let found = context.state.foreign_branches(unprepared, context.now, after.as_ref(), limit);
+                let found =
+                    context.state.foreign_branches(&self.manager, unprepared, context.now, after.as_ref(), limit);
                 out.push(Action::Response { request: caller.request, response: Ok(Response::Foreign(found)) });
                 Ok(())
             }
@@ -322,7 +322,7 @@ impl Leader {
         &mut self,
         context: StepContext<'_>,
         caller: Caller,
-        req: leader::Request,
+        mut req: leader::Request,
         via: Via,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
@@ -333,13 +333,10 @@ impl Leader {
             });
             return Ok(());
         }
-        if let leader::Request::Commit { xid, one_phase: false } | leader::Request::CommitUnlessOrdered { xid } = &req
-            && !self.manager.knows(xid)
-            && context.state.has_lost(context.store, xid)?
-        {
+        if let Some(xid) = context.state.lost_branch(context.store, &self.manager, &mut req)? {
             let response = Err(Refusal::Queue(leader::RequestRefused::BranchLost { xid: xid.clone() }));
             out.push(Action::Response { request: caller.request, response });
-            return Leader::note(context, coordinator::Note::LostBranch { xid: xid.clone() }, out);
+            return Leader::note(context, coordinator::Note::LostBranch { xid }, out);
         }
         // A client's rollback leaves a held branch as it is, and its coordinator's ends it (P136).
         let req = match req {

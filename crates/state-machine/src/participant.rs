@@ -1,7 +1,7 @@
 //! Interprets this queue manager's refusals for another coordinator that uses it as a participant (XA+ 2.3). The server
 //! and the simulation share this mapping.
 
-use handfast_protocol::{Heuristic, Outcome};
+use handfast_protocol::{CommitResult, Heuristic, Outcome};
 use handfast_queue::leader::RequestRefused;
 
 /// The consequence of a refused prepare.
@@ -41,9 +41,18 @@ pub fn ended_before(told: Outcome, refused: &RequestRefused) -> Option<Result<()
         // An outcome that agrees with the decision is reported too, so that the coordinator has its record deleted
         // (P104).
         (_, RequestRefused::Heuristic { outcome: Outcome::Committed, .. }) => Some(Err(Heuristic::Commit)),
+        // The coordinator has lost its decision in a restore (P201).
+        (Outcome::RolledBack, RequestRefused::AwaitsRelease { .. }) => Some(Err(Heuristic::Commit)),
         (_, RequestRefused::Heuristic { outcome: Outcome::RolledBack, .. }) => Some(Err(Heuristic::Rollback)),
         (Outcome::Committed | Outcome::RolledBack, _) => None,
     }
+}
+
+/// Like [`ended_before`], for the first of many commits.
+#[must_use]
+pub fn committed_before(refused: &RequestRefused) -> Option<CommitResult> {
+    ended_before(Outcome::Committed, refused)
+        .map(|ended| ended.map_or_else(CommitResult::Heuristic, |()| CommitResult::Done))
 }
 
 #[cfg(test)]

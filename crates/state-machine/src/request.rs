@@ -201,7 +201,7 @@ pub enum Response {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ForeignBranch {
     pub xid: Xid,
-    /// When the branch was started, prepared or forced, according to its state.
+    /// When the branch was started, prepared, held or forced, according to its state.
     pub since: Timestamp,
     pub age: Duration,
     pub state: ForeignState,
@@ -219,6 +219,8 @@ pub enum ForeignState {
         received: u64,
         sent: u64,
     },
+    /// The branch has committed, and its messages and keys wait for its databases (P200).
+    Held,
     /// An operator has completed the branch (P104).
     Forced(Outcome),
 }

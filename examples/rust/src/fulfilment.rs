@@ -17,7 +17,8 @@ async fn fulfil(tx: &mut Transaction, message: &Received, systems: &Systems) -> 
     let order: Order = message.json().map_err(Reject::new)?;
 
     let shop = tx.join("shop", &systems.shop).await?;
-    sqlx::query("update purchase set state = 'paid' where id = $1").bind(order.id).execute(shop).await?;
+    let pay = sqlx::query("update purchase set state = 'paid' from booking where purchase = id and id = $1");
+    pay.bind(order.id).execute(shop).await?;
 
     let ledger = tx.join("ledger", &systems.ledger).await?;
     sqlx::query("insert into payment values ($1, $2)").bind(order.id).bind(order.cents).execute(ledger).await?;

@@ -1,11 +1,11 @@
-//! Runs one of the three programs, which the environment configures.
+//! Runs one of the four programs, which the environment configures.
 
 use std::env::{args, var};
 
 use axum::Router;
 use handfast_client::Handfast;
 use orders::fulfilment::{self, Systems};
-use orders::{shop, stock};
+use orders::{shipping, shop, stock};
 use sqlx::PgPool;
 use tokio::net::TcpListener;
 
@@ -15,8 +15,9 @@ async fn main() -> anyhow::Result<()> {
     match args().nth(1).as_deref() {
         Some("shop") => run_shop().await,
         Some("fulfilment") => run_fulfilment().await,
+        Some("shipping") => run_shipping().await,
         Some("stock") => serve(stock::routes(stock::Stock::open(var("STOCK_FILE")?).await?)).await,
-        _ => anyhow::bail!("usage: orders shop | fulfilment | stock"),
+        _ => anyhow::bail!("usage: orders shop | fulfilment | shipping | stock"),
     }
 }
 
@@ -39,6 +40,11 @@ async fn run_fulfilment() -> anyhow::Result<()> {
         http: reqwest::Client::new(),
     };
     Ok(fulfilment::worker(&coordinator, systems).run().await?)
+}
+
+async fn run_shipping() -> anyhow::Result<()> {
+    let south = Handfast::connect(&var("HANDFAST_SERVER")?).await?;
+    Ok(shipping::worker(&south, PgPool::connect(&var("LEDGER_URL")?).await?).run().await?)
 }
 
 async fn serve(routes: Router) -> anyhow::Result<()> {

@@ -1,6 +1,5 @@
-//! The gRPC header with which a coordinator and a queue manager defer a commit (P186). In a request it says that other
-//! branches have yet to commit, and in the response that the branch is therefore still prepared. It is not a field,
-//! because services write the messages of this call as struct literals.
+//! The gRPC header with which a coordinator before wire version 25 lets a queue manager defer a commit. In a request it
+//! says that other branches have yet to commit, and in the response that the branch is therefore still prepared.
 
 use tonic::metadata::{MetadataMap, MetadataValue};
 

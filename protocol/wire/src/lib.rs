@@ -15,6 +15,7 @@ mod audit;
 mod clock;
 mod codec;
 pub mod commit_headers;
+mod commits;
 mod convert;
 mod delimited;
 mod delivery_options;

@@ -115,6 +115,37 @@ async fn a_prepared_branch_outlives_its_client_and_its_server_and_commits_once()
     manager.forget(v1::ForgetRequest { xid: Some(xid(1)) }).await.unwrap();
 }
 
+async fn commit_many(
+    manager: &mut ResourceManagerClient<Channel>,
+    commits: &[(u64, bool)],
+) -> Vec<v1::commit_result::Kind> {
+    let commits =
+        commits.iter().map(|&(sequence, hold)| v1::OrderedCommit { xid: Some(xid(sequence)), hold }).collect();
+    let reply = manager.commit_many(v1::CommitManyRequest { commits }).await.unwrap().into_inner();
+    reply.results.iter().map(v1::CommitResult::kind).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn p200_held_messages_outlive_their_server_until_the_coordinator_or_an_operator_releases_them() {
+    use v1::commit_result::Kind::{Done, Held};
+    let (mut server, mut session, mut manager) = with_orders(&["one", "two", "three"]).await;
+    for sequence in 1..=3 {
+        work(&mut session, &xid(sequence)).await;
+        end(&mut session, &xid(sequence)).await;
+        assert_eq!(prepare(&mut manager, xid(sequence)).await.0, v1::PrepareVote::Commit);
+    }
+    assert_eq!(commit_many(&mut manager, &[(1, true), (2, true), (3, false)]).await, [Held, Held, Done]);
+    server.kill();
+    server.start_again();
+    let mut manager = connect(&server).await;
+    assert_eq!((recover(&mut manager).await, server.bodies("shipments").len()), (vec![xid(1), xid(2)], 1));
+    assert_eq!(roll_back(&mut manager, xid(1)).await, v1::Heuristic::Commit);
+    assert_eq!(commit_many(&mut manager, &[(1, false), (2, true)]).await, [Done, Held]);
+    assert_eq!(server.bodies("shipments").len(), 2);
+    server.run(&["transaction", "resolve", &id(2).to_string(), "commit", "--force"]).ok();
+    assert_eq!((recover(&mut manager).await, server.bodies("shipments").len()), (Vec::new(), 3));
+}
+
 /// An operator lowers the quota between the vote and the decision.
 #[tokio::test(flavor = "multi_thread")]
 async fn q1_a_prepared_branch_is_not_refused_by_a_quota() {

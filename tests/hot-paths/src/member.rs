@@ -99,12 +99,12 @@ impl Member {
                 | ResourceRequest::FenceAll { .. } => {
                     unreachable!("no path has an early marker or a second epoch")
                 }
+                ResourceRequest::CommitMany { .. } => unreachable!("no path has a service"),
                 ResourceRequest::CheckMarkers(check) => {
                     let watermark = check.next.or(check.expected);
                     ResourceResponse::Checked(handfast_protocol::MarkersFound { watermark, missing: Vec::new() })
                 }
                 ResourceRequest::Commit { .. }
-                | ResourceRequest::CommitUnlessOrdered { .. }
                 | ResourceRequest::Rollback { .. }
                 | ResourceRequest::Abort { .. }
                 | ResourceRequest::ClearMarkers { .. }

@@ -68,7 +68,10 @@ fn call_text(request: &ResourceRequest) -> String {
         ResourceRequest::Scan { .. } => "scan".to_owned(),
         ResourceRequest::Prepare { xid } => format!("prepare {}", xid_text(xid)),
         ResourceRequest::Commit { xid } => format!("commit {}", xid_text(xid)),
-        ResourceRequest::CommitUnlessOrdered { xid } => format!("commit {} unless ordered", xid_text(xid)),
+        ResourceRequest::CommitMany { commits } => {
+            let each = commits.iter().map(|it| format!("{}{}", xid_text(&it.xid), if it.hold { " held" } else { "" }));
+            format!("commit {}", each.collect::<Vec<_>>().join(", "))
+        }
         ResourceRequest::Rollback { xid } => format!("rollback {}", xid_text(xid)),
         ResourceRequest::Abort { xid, cause } => match &cause.blame {
             Some(blame) => format!("rollback {}, counting {blame:?}", xid_text(xid)),

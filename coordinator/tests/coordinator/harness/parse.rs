@@ -3,7 +3,7 @@
 use super::*;
 use handfast_coordinator::{EarlyMarker, Token};
 use handfast_protocol::marker::Anchor;
-use handfast_protocol::{Heuristic, MarkerState, PrepareVote};
+use handfast_protocol::{CommitResult, Heuristic, MarkerState, PrepareVote};
 
 pub fn request(words: &[&str]) -> Option<Request> {
     Some(match words {
@@ -108,10 +108,10 @@ pub fn fits(req: &ResourceRequest, response: &str) -> bool {
             matches!(response, "attached" | "ahead" | "unknown-coordinator" | "unreachable" | "wrong-resource")
         }
         ResourceRequest::Scan { .. } => response == "scanned",
-        ResourceRequest::CommitUnlessOrdered { .. } if response == "deferred" => true,
+        ResourceRequest::CommitMany { .. } if matches!(response, "held" | "deferred") => true,
         ResourceRequest::Prepare { .. } => matches!(response, "voted" | "unreachable" | "timed-out" | "refused"),
         ResourceRequest::Commit { .. }
-        | ResourceRequest::CommitUnlessOrdered { .. }
+        | ResourceRequest::CommitMany { .. }
         | ResourceRequest::Rollback { .. }
         | ResourceRequest::Abort { .. } => {
             matches!(response, "done" | "heuristic" | "unreachable" | "timed-out" | "refused")
@@ -136,10 +136,10 @@ pub fn is_about(req: &ResourceRequest, transaction: &str) -> bool {
     match req {
         ResourceRequest::Prepare { xid }
         | ResourceRequest::Commit { xid }
-        | ResourceRequest::CommitUnlessOrdered { xid }
         | ResourceRequest::Rollback { xid }
         | ResourceRequest::Abort { xid, .. }
         | ResourceRequest::Forget { xid } => of(xid),
+        ResourceRequest::CommitMany { commits } => commits.iter().any(|commit| of(&commit.xid)),
         ResourceRequest::Fence { id: fenced } => *fenced == id(transaction),
         ResourceRequest::Inspect { ids, .. }
         | ResourceRequest::Probe { ids, .. }
@@ -170,7 +170,9 @@ pub fn told(resource: &ResourceName, req: &ResourceRequest, words: &[&str]) -> R
         ["voted", "read-only"] => ResourceResponse::Voted(PrepareVote::ReadOnly),
         ["voted", "rollback"] => ResourceResponse::Voted(PrepareVote::Rollback),
         ["voted", "unable"] => ResourceResponse::Unable,
-        ["deferred"] => ResourceResponse::Deferred,
+        ["done" | "held" | "deferred" | "heuristic", ..] if matches!(req, ResourceRequest::CommitMany { .. }) => {
+            ResourceResponse::Committed(words.iter().filter_map(|word| commit_result(word)).collect())
+        }
         ["done"] => ResourceResponse::Done,
         ["found", states @ ..] => ResourceResponse::Inspected(states.iter().map(|word| marker_state(word)).collect()),
         ["fenced", outcomes @ ..] if matches!(req, ResourceRequest::FenceAll { .. }) => {
@@ -192,6 +194,19 @@ pub fn told(resource: &ResourceName, req: &ResourceRequest, words: &[&str]) -> R
             return Err(CallFailed::WrongResource { resource, expected, found: None });
         }
         other => panic!("no such answer: {other:?}"),
+    })
+}
+
+fn commit_result(word: &str) -> Option<CommitResult> {
+    Some(match word {
+        "done" => CommitResult::Done,
+        "held" => CommitResult::Held,
+        "deferred" => CommitResult::Deferred,
+        "heuristic" => return None,
+        "commit" => CommitResult::Heuristic(Heuristic::Commit),
+        "rollback" => CommitResult::Heuristic(Heuristic::Rollback),
+        "hazard" => CommitResult::Heuristic(Heuristic::Hazard),
+        other => panic!("no such result of a commit: {other}"),
     })
 }
 

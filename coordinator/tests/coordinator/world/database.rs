@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use handfast_coordinator::{CallFailed, Identity, Resource, ResourceRequest, ResourceResponse};
-use handfast_protocol::{GlobalId, Heuristic, MarkerState, Outcome, PrepareVote, ResourceKind, Xid};
+use handfast_protocol::{CommitResult, GlobalId, Heuristic, MarkerState, Outcome, PrepareVote, ResourceKind, Xid};
 
 pub struct Database {
     pub resource: Resource,
@@ -58,7 +58,15 @@ impl Database {
             ResourceRequest::Attach { identity, .. } => self.attach(*identity),
             ResourceRequest::Scan { .. } => ResourceResponse::Scanned(self.prepared.iter().cloned().collect()),
             ResourceRequest::Prepare { xid } => self.vote(xid),
-            ResourceRequest::Commit { xid } | ResourceRequest::CommitUnlessOrdered { xid } => self.commit_prepared(xid),
+            ResourceRequest::Commit { xid } => self.commit_prepared(xid),
+            ResourceRequest::CommitMany { commits } => {
+                let results = commits.iter().map(|commit| match self.commit_prepared(&commit.xid) {
+                    ResourceResponse::Heuristic(heuristic) => CommitResult::Heuristic(heuristic),
+                    _ if commit.hold => CommitResult::Held,
+                    _ => CommitResult::Done,
+                });
+                ResourceResponse::Committed(results.collect())
+            }
             ResourceRequest::Rollback { xid } | ResourceRequest::Abort { xid, .. } => {
                 if self.prepared.remove(xid) {
                     self.rolled_back.insert(id_of(xid));

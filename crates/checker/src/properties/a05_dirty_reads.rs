@@ -1,5 +1,5 @@
-//! A5: no consumer receives a message from a transaction that rolled back, is undecided, or is the consumer's own. If
-//! the queue manager is also the coordinator, a transaction's rows must become visible before its messages (P10). Not
+//! A5: no consumer receives a message from a transaction that rolled back, is undecided, or is the consumer's own. A
+//! transaction's rows must become visible before its messages, under any Handfast coordinator (P10, P200). Not
 //! checked: dirty reads of rows, which the databases prevent, and messages that do not name their transaction.
 
 use super::Verdict;
@@ -20,9 +20,10 @@ pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
                 format!("{key} was delivered before transaction {by} that sent it was decided")
             });
         }
-        // A queue manager under another coordinator commits when it is told to, without regard to the databases (P10).
-        let own = analysis.hosts.get(receive.queue).copied();
-        let Some(record) = record.filter(|record| record.coordinator == own) else { continue };
+        let host = analysis.hosts.get(receive.queue);
+        let Some(record) = record.filter(|record| !host.is_some_and(|host| record.is_forced_at(host))) else {
+            continue;
+        };
         for resource in record.prepared_databases() {
             verdict.check(record.has_committed_at(resource, receive.moment), || {
                 format!("{key} was delivered before {resource} had committed transaction {by}")

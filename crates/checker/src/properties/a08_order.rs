@@ -6,7 +6,6 @@
 //! - the order among concurrent readers while responses are in flight, or after a receive with an unknown result
 //! - a transaction whose client skipped waiting for phase two and then lost its session, because the client's next
 //!   transaction may overtake it
-//! - whether later decisions pass one that has received from a keyed queue, and waits for its databases (P186)
 //! - messages that an unfinished purge had locked and that became available again after a restart
 //! - a receive that has passed an expired message and did not commit, if a new epoch may have undone that expiry
 //! - priorities, and the order in which a database commits prepared rows
@@ -184,21 +183,21 @@ fn seen_since(analysis: &Analysis<'_>, send: &Send<'_>) -> Option<usize> {
     let Some(transaction) = send.transaction else { return Some(send.moment.number) };
     let record = analysis.transactions.get(transaction).filter(|record| record.is_committed())?;
     let host = *analysis.hosts.get(send.queue)?;
-    let is_held = is_held(analysis, send);
-    let shows = |step: &Step<'_>| match step.state {
-        State::Ended => true,
-        State::Committed | State::Decided { outcome: Outcome::Committed, .. } => !is_held,
-        _ => false,
+    let commits = |step: &Step<'_>| {
+        matches!(step.state, State::Committed | State::Decided { outcome: Outcome::Committed, .. } | State::Ended)
     };
-    record.first(|step| step.process == host && shows(step)).map(|step| step.moment.number)
+    let committed = record.first(|step| step.process == host && commits(step))?.moment.number;
+    match is_held(analysis, send) {
+        true => record.first(|step| *step.state == State::Ended).map(|step| step.moment.number.max(committed)),
+        false => Some(committed),
+    }
 }
 
-/// Whether the message was held. That is so if its queue manager is the coordinator, and databases have prepared (P10).
+/// Whether the message may have been held, because other resources have prepared (P10, P200).
 fn is_held(analysis: &Analysis<'_>, send: &Send<'_>) -> bool {
     let record = send.transaction.and_then(|transaction| analysis.transactions.get(transaction));
     record.zip(analysis.hosts.get(send.queue)).is_some_and(|(record, host)| {
-        let prepared = record.first(|step| step.process != *host && *step.state == State::Prepared);
-        record.coordinator == Some(*host) && prepared.is_some()
+        record.first(|step| step.process != *host && *step.state == State::Prepared).is_some()
     })
 }
 
@@ -221,25 +220,13 @@ fn decisions(analysis: &Analysis<'_>, verdict: &mut Verdict) {
             }
         }
     }
-    let keyed = analysis.receives.iter().filter(|receive| analysis.is_keyed(receive.queue));
-    let keyed: BTreeSet<_> =
-        keyed.filter_map(|receive| receive.transaction.zip(analysis.hosts.get(receive.queue).copied())).collect();
     for ((_, manager), mut places) in order {
         places.sort_unstable();
-        let may_be_deferred = |id| {
-            let record = &analysis.transactions[id];
-            keyed.contains(&(id, manager)) && record.writes.iter().any(|write| record.has_prepared(write.resource))
-        };
-        let mut last = None;
-        for (_, second, later) in places {
-            if let Some((first, earlier)) = last {
-                verdict.check(first < second, || {
-                    format!("{manager} committed {later} before {earlier}, which was decided first")
-                });
-            }
-            if !may_be_deferred(later) {
-                last = Some((second, later));
-            }
+        for pair in places.windows(2) {
+            let ((_, first, earlier), (_, second, later)) = (pair[0], pair[1]);
+            verdict.check(first < second, || {
+                format!("{manager} committed {later} before {earlier}, which was decided first")
+            });
         }
     }
 }

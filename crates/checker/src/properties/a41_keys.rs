@@ -1,5 +1,5 @@
 //! A41: in a keyed queue, one transaction at a time holds messages of a key, in commit order (Q16, Q17). The next
-//! transaction gets the key only after the databases of the previous one have committed (Q27, P186). The rows and the
+//! transaction gets the key only after the databases of the previous one have committed (Q27, P200). The rows and the
 //! forwarded messages of a key are in the order in which the key's messages were consumed. At the end, the
 //! queue lists the keys of its messages, and none is blocked.
 //!

@@ -98,7 +98,7 @@ impl OdbcDriver {
             }
             ResourceRequest::Prepare { .. }
             | ResourceRequest::Commit { .. }
-            | ResourceRequest::CommitUnlessOrdered { .. }
+            | ResourceRequest::CommitMany { .. }
             | ResourceRequest::Rollback { .. }
             | ResourceRequest::Abort { .. }
             | ResourceRequest::Forget { .. } => {

@@ -71,9 +71,7 @@ impl PostgresTwoPhase {
                 lease.give_back();
                 Ok(ResourceResponse::Scanned(xids))
             }
-            ResourceRequest::Commit { xid } | ResourceRequest::CommitUnlessOrdered { xid } => {
-                self.finish(xid, Outcome::Committed).await
-            }
+            ResourceRequest::Commit { xid } => self.finish(xid, Outcome::Committed).await,
             ResourceRequest::Rollback { xid } | ResourceRequest::Abort { xid, .. } => {
                 self.finish(xid, Outcome::RolledBack).await
             }
@@ -100,6 +98,9 @@ impl PostgresTwoPhase {
             | ResourceRequest::FenceAll { .. }
             | ResourceRequest::Inspect { .. }
             | ResourceRequest::Probe { .. } => Err(Failure::Unsupported { kind: self.resource.kind, request: "fence" }),
+            ResourceRequest::CommitMany { .. } => {
+                Err(Failure::Unsupported { kind: self.resource.kind, request: "commit of many branches" })
+            }
             ResourceRequest::Forget { .. } => Err(Failure::Unsupported { kind: self.resource.kind, request: "forget" }),
         }
     }

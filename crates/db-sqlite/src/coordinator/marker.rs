@@ -84,7 +84,7 @@ impl SqliteMarker {
             }
             ResourceRequest::Probe { .. } => unsupported("probe"),
             ResourceRequest::Prepare { .. } => unsupported("prepare"),
-            ResourceRequest::Commit { .. } | ResourceRequest::CommitUnlessOrdered { .. } => {
+            ResourceRequest::Commit { .. } | ResourceRequest::CommitMany { .. } => {
                 unsupported("commit of a prepared branch")
             }
             ResourceRequest::Rollback { .. } => unsupported("rollback of a prepared branch"),

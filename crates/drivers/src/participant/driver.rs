@@ -86,7 +86,7 @@ impl Participant {
                 let name = named(&mut connection, xid).await?;
                 ResourceResponse::Voted(prepare(&mut connection, &name).await?)
             }
-            ResourceRequest::Commit { xid } | ResourceRequest::CommitUnlessOrdered { xid } => {
+            ResourceRequest::Commit { xid } => {
                 let name = named(&mut connection, xid).await?;
                 let list =
                     async { prepared(&mut connection).await.map(|all| all.iter().map(PreparedName::xid).collect()) };
@@ -99,6 +99,7 @@ impl Participant {
             }
             // A participant decides for itself how long it remembers a branch.
             ResourceRequest::Forget { .. } => return Ok(ResourceResponse::Done),
+            ResourceRequest::CommitMany { .. } => return Err(Failure::NoCommitMany),
             ResourceRequest::Fence { .. }
             | ResourceRequest::FenceAll { .. }
             | ResourceRequest::Inspect { .. }

@@ -39,6 +39,8 @@ pub enum Failure {
     ForeignBranch { xid: Xid },
     #[error("a participant has no marker rows")]
     NoMarkers,
+    #[error("a participant commits one branch at a time")]
+    NoCommitMany,
 }
 
 impl CallError for Failure {

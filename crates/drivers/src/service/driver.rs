@@ -1,14 +1,16 @@
 //! The driver for a gRPC service. All calls share one connection.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use async_trait::async_trait;
 use handfast_db::limits::{CALL_TIMEOUT, SCAN_BRANCHES};
 use handfast_db::{CallError, Class, Driver, Secrets};
 use handfast_protocol::{
-    AbortCause, CallFailed, CoordinatorId, GlobalId, Heuristic, Identity, Incarnation, PrepareVote, Resource,
-    ResourceRequest, ResourceResponse, Xid,
+    AbortCause, BranchCommit, CallFailed, CommitResult, CoordinatorId, GlobalId, Heuristic, Identity, Incarnation,
+    PrepareVote, Resource, ResourceRequest, ResourceResponse, Xid,
 };
 use handfast_wire::v1::attach_reply::Kind;
-use handfast_wire::{Malformed, commit_headers, rollback_headers, v1};
+use handfast_wire::{Malformed, rollback_headers, v1};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 use tracing::info;
@@ -27,6 +29,8 @@ pub struct Service {
     /// during a call.
     link: Mutex<Link>,
     votes: Votes,
+    /// Whether the service has answered `UNIMPLEMENTED`. It is asked again on a new connection.
+    lacks_commit_many: AtomicBool,
 }
 
 #[derive(Debug, Default)]
@@ -41,10 +45,12 @@ struct Link {
 
 impl Service {
     pub fn new(resource: &Resource, secrets: &Secrets, votes: Votes) -> Service {
-        Service { resource: resource.clone(), secrets: secrets.clone(), link: Mutex::default(), votes }
+        let (resource, secrets) = (resource.clone(), secrets.clone());
+        Service { resource, secrets, link: Mutex::default(), votes, lacks_commit_many: AtomicBool::new(false) }
     }
 
     async fn connect(&self) -> Result<Client, Failure> {
+        self.lacks_commit_many.store(false, Ordering::Relaxed);
         connect(&self.resource.name, &self.resource.address, &self.secrets).await
     }
 
@@ -56,9 +62,9 @@ impl Service {
                 self.over(|client| scan(client, coordinator)).await.map(ResourceResponse::Scanned)
             }
             ResourceRequest::Prepare { xid } => self.over(|client| prepare(client, xid)).await,
-            ResourceRequest::Commit { xid } => self.over(|client| commit(client, xid, false, &self.votes)).await,
-            ResourceRequest::CommitUnlessOrdered { xid } => {
-                self.over(|client| commit(client, xid, true, &self.votes)).await
+            ResourceRequest::Commit { xid } => self.over(|client| commit(client, xid, &self.votes)).await,
+            ResourceRequest::CommitMany { commits } => {
+                self.over(|client| self.commit_many(client, &commits)).await.map(ResourceResponse::Committed)
             }
             ResourceRequest::Rollback { xid } => self.over(|client| rollback(client, xid, None)).await,
             ResourceRequest::Abort { xid, cause } => self.over(|client| rollback(client, xid, Some(*cause))).await,
@@ -72,6 +78,30 @@ impl Service {
                 unsupported("check of marker rows")
             }
         }
+    }
+
+    /// A service without `CommitMany` gets only the first commit, and none that it would have to hold (P202).
+    async fn commit_many(&self, mut client: Client, commits: &[BranchCommit]) -> Result<Vec<CommitResult>, Failure> {
+        if !self.lacks_commit_many.load(Ordering::Relaxed) {
+            match client.commit_many(v1::CommitManyRequest { commits: commits.iter().map(Into::into).collect() }).await
+            {
+                Err(status) if status.code() == tonic::Code::Unimplemented => {
+                    self.lacks_commit_many.store(true, Ordering::Relaxed);
+                }
+                reply => {
+                    let results = reply?.into_inner().results.into_iter().map(CommitResult::try_from);
+                    return results.collect::<Result<_, _>>().map_err(|value| Failure::UnknownResponse { value });
+                }
+            }
+        }
+        Ok(match commits.first() {
+            None => Vec::new(),
+            Some(first) if first.hold => vec![CommitResult::Deferred],
+            Some(first) => match commit(client, first.xid.clone(), &self.votes).await? {
+                ResourceResponse::Heuristic(heuristic) => vec![CommitResult::Heuristic(heuristic)],
+                _ => vec![CommitResult::Done],
+            },
+        })
     }
 
     /// Sends a request over a verified connection, and discards the connection if it fails or times out. Otherwise a
@@ -169,19 +199,12 @@ async fn prepare(mut client: Client, xid: Xid) -> Result<ResourceResponse, Failu
     Ok(ResourceResponse::Voted(vote))
 }
 
-async fn commit(mut client: Client, xid: Xid, may_defer: bool, votes: &Votes) -> Result<ResourceResponse, Failure> {
+async fn commit(mut client: Client, xid: Xid, votes: &Votes) -> Result<ResourceResponse, Failure> {
     let is_lost = match GlobalId::try_from(&xid) {
         Ok(id) => votes.is_lost(&xid, scan(client.clone(), id.coordinator)).await?,
         Err(_) => false,
     };
-    let mut request = tonic::Request::new(v1::CommitRequest { xid: Some((&xid).into()) });
-    if may_defer {
-        commit_headers::set_deferral(request.metadata_mut());
-    }
-    let (headers, reply, _) = client.commit(request).await?.into_parts();
-    if may_defer && commit_headers::has_deferral(&headers) {
-        return Ok(ResourceResponse::Deferred);
-    }
+    let reply = client.commit(v1::CommitRequest { xid: Some((&xid).into()) }).await?.into_inner();
     Ok(unless_lost(ended(reply.heuristic)?, is_lost))
 }
 

@@ -3,8 +3,8 @@
 use handfast_drivers::limits::SCAN_PAGE;
 use handfast_drivers::{Finding, Target, driver};
 use handfast_protocol::{
-    Bqual, CallFailed, CoordinatorId, GlobalId, Heuristic, Identity, PrepareVote, Resource, ResourceKind,
-    ResourceRequest, ResourceResponse, Xid,
+    Bqual, BranchCommit, CallFailed, CommitResult, CoordinatorId, GlobalId, Heuristic, Identity, PrepareVote, Resource,
+    ResourceKind, ResourceRequest, ResourceResponse, Xid,
 };
 use handfast_wire::v1;
 use tokio::net::TcpSocket;
@@ -54,6 +54,22 @@ async fn every_response_of_a_service_is_reported() {
     }
     assert_eq!(double.memory().forgotten, [(&xid(4)).into()]);
     assert_eq!(double.memory().attaches, 2, "once when it was added, once by us");
+}
+
+#[tokio::test]
+async fn p202_a_service_without_commit_many_gets_single_commits_and_no_hold() {
+    let double = Double::with_id(7);
+    let (_running, resource) = running(&double).await;
+    let driver = driver(&resource, &secrets(&[]));
+    assert_eq!(driver.call(ATTACH).await, ATTACHED);
+    for sequence in [1, 2] {
+        driver.call(ResourceRequest::Prepare { xid: xid(sequence) }).await.unwrap();
+    }
+    for (hold, result, left) in [(true, CommitResult::Deferred, 2), (false, CommitResult::Done, 1)] {
+        let commits = vec![BranchCommit { xid: xid(1), hold }, BranchCommit { xid: xid(2), hold: false }];
+        let response = driver.call(ResourceRequest::CommitMany { commits }).await;
+        assert_eq!((response, double.memory().prepared.len()), (Ok(ResourceResponse::Committed(vec![result])), left));
+    }
 }
 
 #[tokio::test]

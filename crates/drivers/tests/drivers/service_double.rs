@@ -102,6 +102,10 @@ impl ResourceManager for Double {
         Ok(self.end(request.into_inner().xid.as_ref()))
     }
 
+    async fn commit_many(&self, _: Request<v1::CommitManyRequest>) -> Result<Response<v1::CommitManyReply>, Status> {
+        Err(Status::unimplemented("the service commits one branch at a time"))
+    }
+
     async fn rollback(&self, request: Request<v1::RollbackRequest>) -> Result<Response<v1::EndReply>, Status> {
         Ok(self.end(request.into_inner().xid.as_ref()))
     }

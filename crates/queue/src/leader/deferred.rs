@@ -30,7 +30,6 @@ impl Deferred {
         match request {
             Request::Prepare { xid }
             | Request::Commit { xid, .. }
-            | Request::CommitUnlessOrdered { xid }
             | Request::Rollback { xid, .. }
             | Request::Abort { xid, .. }
             | Request::Forget { xid }
@@ -38,6 +37,10 @@ impl Deferred {
                 if !is(Mutant::OvertakesCommand) =>
             {
                 self.requests.get_mut(xid)
+            }
+            Request::CommitMany { commits } if !is(Mutant::OvertakesCommand) => {
+                let busy = commits.iter().find(|commit| self.has_command(&commit.xid))?;
+                self.requests.get_mut(&busy.xid)
             }
             _ => None,
         }

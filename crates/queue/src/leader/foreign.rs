@@ -53,6 +53,12 @@ impl Manager {
             return Ok(Some(Response::Done));
         }
         refuse_forced(cx, xid)?;
+        if cx.state.awaits_release(xid) {
+            return match (outcome, force) {
+                (Outcome::Committed, true) => self.release_branch(cx, caller, xid),
+                _ => Err(RequestRefused::AwaitsRelease { xid: xid.clone() }.into()),
+            };
+        }
         if !cx.state.is_prepared(xid) {
             return self.resolve_unprepared(cx, caller, xid, outcome);
         }

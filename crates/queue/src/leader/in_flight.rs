@@ -7,6 +7,7 @@ use handfast_protocol::{MessageId, ProducerName, ProducerSequence, QueueName, Re
 use super::branch::BranchId;
 use super::distribution::Step;
 use super::limits::RECEIVE_BYTES;
+use super::ordered_commits::OrderedCommit;
 use super::phase_two::PhaseTwo;
 use super::waiting::Waiter;
 use super::{Action, Proposal, Received};
@@ -67,6 +68,7 @@ pub(super) enum Continuation {
         request: RequestId,
     },
     PhaseTwo(PhaseTwo),
+    OrderedCommit(Box<OrderedCommit>),
     /// A heuristic record is deleted.
     Forget {
         request: RequestId,
@@ -176,6 +178,7 @@ impl Continuation {
             | Continuation::Replay { request, .. }
             | Continuation::ReturnDeadLetters { request, .. } => Some(*request),
             Continuation::Receive { waiter, .. } => Some(waiter.request),
+            Continuation::OrderedCommit(commit) => commit.request(),
             Continuation::EndDelays { progress, .. } => Some(progress.request),
             Continuation::Return { reply, .. } => *reply,
             Continuation::StageBody { reply } => reply.map(|(request, _)| request),

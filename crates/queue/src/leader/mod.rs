@@ -61,6 +61,7 @@ pub mod limits;
 mod locks;
 mod message_search;
 mod moves;
+mod ordered_commits;
 mod ordinals;
 mod outgoing;
 mod passing;
@@ -176,6 +177,8 @@ pub struct Manager {
     ordinals: Ordinals,
     branches: LiveBranches,
     deferred: Deferred,
+    /// The held branches of other coordinators, for operators (P201).
+    held_since: BTreeMap<Xid, Timestamp>,
     connections: Connections,
     locks: Locks,
     ready: Ready,
@@ -248,6 +251,7 @@ impl Manager {
             ordinals: Ordinals::new(manager_id, epoch),
             branches: LiveBranches::default(),
             deferred: Deferred::default(),
+            held_since: BTreeMap::new(),
             connections: Connections::default(),
             locks: Locks::default(),
             ready: Ready::new(sizes),

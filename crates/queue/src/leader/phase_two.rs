@@ -47,14 +47,12 @@ impl Manager {
             }
             Err(refused) => return cx.respond(request, Err(refused.into())),
         };
-        self.schedule_expiry_check(cx.now, &keys);
-        // A rollback frees the capacity of all sends, and a commit that of the repeated ones (Q50).
-        self.dirty_queues.extend(self.capacity.wait_lists());
         if outcome == Outcome::Committed {
-            self.note_committed(&xid, &receives);
-            self.dirty_queues.extend(receives.iter().map(|key| key.queue));
-            keys.into_iter().for_each(|key| self.arrive(cx, key, WindowEntry::Fresh));
+            self.prepared_committed(cx, &xid, &receives, keys);
         } else {
+            self.schedule_expiry_check(cx.now, &keys);
+            // A rollback frees the capacity of all sends.
+            self.dirty_queues.extend(self.capacity.wait_lists());
             // A pending purge may have dead-lettered one of the branch's messages.
             self.arrived_by(cx.state, ANY_DEAD_LETTER);
             let reason = if is_forced { RollbackReason::Operator } else { RollbackReason::Requested };
@@ -65,6 +63,22 @@ impl Manager {
             self.give_back_prepared(cx, &xid, &keys, blame, RespondTo::Nobody);
         }
         cx.respond(request, Ok(if is_forced { Response::Forced { xid, outcome } } else { Response::Done }));
+    }
+
+    /// Serves the requests that have waited for a prepared branch. `sent` are its messages that are visible now.
+    pub(super) fn prepared_committed(
+        &mut self,
+        cx: &StepContext<'_>,
+        xid: &Xid,
+        receives: &[MessageKey],
+        sent: Vec<MessageKey>,
+    ) {
+        self.schedule_expiry_check(cx.now, &sent);
+        // A commit frees the capacity of the repeated sends (Q50).
+        self.dirty_queues.extend(self.capacity.wait_lists());
+        self.note_committed(xid, receives);
+        self.dirty_queues.extend(receives.iter().map(|key| key.queue));
+        sent.into_iter().for_each(|key| self.arrive(cx, key, WindowEntry::Fresh));
     }
 
     /// Records the commit of a prepared branch for the failure policy.

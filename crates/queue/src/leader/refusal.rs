@@ -110,8 +110,11 @@ pub enum RequestRefused {
     Message(#[from] handfast_protocol::MessageInvalid),
     #[error("transaction {xid} is not prepared; prepare it first, or commit it in one phase")]
     NotPrepared { xid: Xid },
-    #[error("branch {xid} has received from an ordered queue, and commits after the other branches")]
-    KeepsOrder { xid: Xid },
+    #[error(
+        "transaction {xid} has committed here, and its messages wait for its databases; to release them, run: \
+         handfast transaction resolve {xid} commit --force"
+    )]
+    AwaitsRelease { xid: Xid },
     /// XAER_PROTO: the branch's client may still be adding work.
     #[error("transaction {xid} has not been ended here; end the branch before committing it")]
     NotEnded { xid: Xid },

@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use handfast_protocol::{
-    AbortCause, AcknowledgmentClass, DeliveryOptions, EncodedKey, Message, MessageId, Order, Outcome, PrepareVote,
-    ProducerName, ProducerSequence, Properties, QueueName, RequestId, Selector, Settings, Timestamp, UserId, Xid,
+    AbortCause, AcknowledgmentClass, BranchCommit, CommitResult, DeliveryOptions, EncodedKey, Message, MessageId,
+    Order, Outcome, PrepareVote, ProducerName, ProducerSequence, Properties, QueueName, RequestId, Selector, Settings,
+    Timestamp, UserId, Xid,
 };
 
 use super::batches::Batch;
@@ -293,9 +294,10 @@ pub enum Request {
         xid: Xid,
         one_phase: bool,
     },
-    /// Commits a prepared branch, unless that would release the next message of an ordered queue (P186).
-    CommitUnlessOrdered {
-        xid: Xid,
+    /// Commits prepared branches in this order, and releases held ones (P19, P200). A refusal is that of the first
+    /// branch. -> [`Response::Committed`]
+    CommitMany {
+        commits: Vec<BranchCommit>,
     },
     /// `blame`: the cause of the failure, if it counts against the received messages (P22).
     Rollback {
@@ -484,6 +486,8 @@ pub enum Response {
     },
     BodyPart(Bytes),
     Voted(PrepareVote),
+    /// The results of the request's first branches.
+    Committed(Vec<CommitResult>),
     Branches(Vec<Xid>),
     /// An operator has completed a prepared branch.
     Forced {

@@ -104,7 +104,7 @@ impl Request {
             | Request::End { .. }
             | Request::Prepare { .. }
             | Request::Commit { .. }
-            | Request::CommitUnlessOrdered { .. }
+            | Request::CommitMany { .. }
             | Request::Rollback { .. }
             | Request::Abort { .. }
             | Request::Recover { .. }
@@ -176,7 +176,7 @@ impl Request {
             | Request::End { .. }
             | Request::Prepare { .. }
             | Request::Commit { .. }
-            | Request::CommitUnlessOrdered { .. }
+            | Request::CommitMany { .. }
             | Request::Rollback { .. }
             | Request::Abort { .. }
             | Request::Recover { .. }

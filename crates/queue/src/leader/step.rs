@@ -46,6 +46,7 @@ impl Manager {
         self.check_all_journals(cx);
         self.dirty_queues.extend(cx.state.topics());
         self.resume_deletes(cx);
+        self.held_since.extend(cx.state.unreleased_after(None).map(|xid| (xid.clone(), cx.now)));
     }
 
     /// Returns when the next [`Event::Tick`] is due. A new leader needs a tick immediately, to resume deletes and
@@ -176,7 +177,7 @@ impl Manager {
             Request::End { xid } => self.end_branch(cx, caller.connection, &xid),
             Request::Prepare { xid } => self.prepare(cx, caller, &xid),
             Request::Commit { xid, one_phase } => self.commit(cx, caller, &xid, one_phase),
-            Request::CommitUnlessOrdered { xid } => self.commit_unless_ordered(cx, caller, &xid),
+            Request::CommitMany { commits } => self.commit_many(cx, caller, commits),
             Request::Rollback { xid, blame } => self.rollback_requested(cx, caller, &xid, None, blame),
             Request::Abort { xid, cause } => self.abort(cx, caller, &xid, cause),
             Request::Recover { of, after, limit } => Ok(Some(Manager::recover(cx, of, after.as_ref(), limit))),

@@ -45,7 +45,8 @@ impl Manager {
         if xid.format_id == FORMAT_NULL || xid.gtrid.as_bytes().is_empty() {
             return Err(RequestRefused::NullXid.into());
         }
-        if cx.state.is_prepared(xid) || cx.state.forced(xid).is_some() || self.deferred.has_command(xid) {
+        let is_stored = cx.state.is_prepared(xid) || cx.state.awaits_release(xid) || cx.state.forced(xid).is_some();
+        if is_stored || self.deferred.has_command(xid) {
             return Err(RequestRefused::DuplicateXid { xid: xid.clone() }.into());
         }
         let timeout = if timeout.is_zero() { BRANCH_TIMEOUT_DEFAULT } else { timeout.min(BRANCH_TIMEOUT_MAX) };
@@ -125,6 +126,9 @@ impl Manager {
             let continuation = PhaseTwo::new(cx.state, caller.request, xid, Outcome::Committed);
             return self.propose_for(cx, xid, command, Continuation::PhaseTwo(continuation));
         }
+        if cx.state.awaits_release(xid) {
+            return self.release_branch(cx, caller, xid);
+        }
         if !one_phase {
             self.branches.undecided(xid)?;
             return Err(RequestRefused::NotPrepared { xid: xid.clone() }.into());
@@ -140,15 +144,6 @@ impl Manager {
         self.propose_for(cx, xid, command, Continuation::CommitBranch { branch: id, request: caller.request })
     }
 
-    pub(super) fn commit_unless_ordered(&mut self, cx: &mut StepContext<'_>, caller: &Caller, xid: &Xid) -> Reply {
-        let mut receives = cx.state.branch(xid).into_iter().flat_map(|branch| &branch.receives);
-        let is_ordered = cx.state.is_prepared(xid) && receives.any(|key| cx.state.order_of(key.queue).is_keyed());
-        if is_ordered && !is(Mutant::CommitsBesideDatabases) {
-            return Err(RequestRefused::KeepsOrder { xid: xid.clone() }.into());
-        }
-        self.commit(cx, caller, xid, false)
-    }
-
     /// XA+ xa_rollback. The rollback of a prepared branch counts no attempt, because its consumer had finished without
     /// an error (P22). It may count as abandoned, because another resource may refuse the same work every time (P103).
     pub(super) fn rollback_requested(
@@ -160,6 +155,9 @@ impl Manager {
         blame: Option<Blame>,
     ) -> Reply {
         refuse_forced(cx, xid)?;
+        if cx.state.awaits_release(xid) {
+            return Err(RequestRefused::AwaitsRelease { xid: xid.clone() }.into());
+        }
         if cx.state.is_prepared(xid) {
             // Only a Handfast coordinator gives a reason, and knows that rows may be stored (P129).
             let counts = |blame: &Blame| match blame {
@@ -207,8 +205,12 @@ impl Manager {
         self.rollback_requested(cx, caller, xid, Some(RollbackReason::Coordinator { reason }), blame)
     }
 
-    /// XA+ xa_forget. It also succeeds without a heuristic record, so that it can be repeated.
+    /// XA+ xa_forget. It also succeeds without a heuristic record, so that it can be repeated. A held branch is
+    /// released, because its coordinator will not commit it again (P201).
     pub(super) fn forget(&mut self, cx: &mut StepContext<'_>, caller: &Caller, xid: &Xid) -> Reply {
+        if cx.state.awaits_release(xid) {
+            return self.release_branch(cx, caller, xid);
+        }
         if cx.state.forced(xid).is_none() {
             return Ok(Some(Response::Done));
         }

@@ -118,6 +118,11 @@ impl PreparedBranches {
         self.holders.keys()
     }
 
+    pub(super) fn holders_after(&self, after: Option<&Xid>) -> impl Iterator<Item = &Xid> {
+        let start = after.map_or(Bound::Unbounded, Bound::Excluded);
+        self.holders.range::<Xid, _>((start, Bound::Unbounded)).map(|(xid, _)| xid)
+    }
+
     /// Every held message, with the branch that waits for its release.
     pub(super) fn held(&self) -> impl Iterator<Item = (&Xid, MessageKey)> {
         self.holders.iter().flat_map(|(xid, runs)| keys_of(runs).into_iter().map(move |key| (xid, key)))

@@ -62,16 +62,22 @@ impl State {
         self.foreign.0.get(xid)?.forced
     }
 
-    /// Returns the branches that follow `after` and are prepared or forced, in order.
+    /// Whether the branch has committed, and holds sends or keys until [`crate::Command::Release`] (P200).
+    pub fn awaits_release(&self, xid: &Xid) -> bool {
+        self.branches.holds(xid) || self.held_keys.has_branch(xid)
+    }
+
+    /// Returns the branches that follow `after` and await their release, in order.
+    pub fn unreleased_after(&self, after: Option<&Xid>) -> impl Iterator<Item = &Xid> {
+        union(self.branches.holders_after(after), self.held_keys.branches_after(after))
+    }
+
+    /// Returns the branches that follow `after` and are prepared, held or forced, in order.
     pub fn recoverable_after(&self, after: Option<&Xid>) -> impl Iterator<Item = &Xid> {
         let records =
             self.foreign.0.range::<Xid, _>((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
-        let mut forced = records.filter(|(_, record)| record.forced.is_some()).map(|(xid, _)| xid).peekable();
-        let mut prepared = self.branches_after(after).peekable();
-        std::iter::from_fn(move || match (prepared.peek(), forced.peek()) {
-            (Some(first), Some(other)) if other < first => forced.next(),
-            _ => prepared.next().or_else(|| forced.next()),
-        })
+        let forced = records.filter(|(_, record)| record.forced.is_some()).map(|(xid, _)| xid);
+        union(union(self.branches_after(after), forced), self.unreleased_after(after))
     }
 
     pub(super) fn check_foreign(
@@ -120,4 +126,18 @@ impl State {
         }
         Ok(result)
     }
+}
+
+/// Merges two ascending sequences, without duplicates.
+fn union<'a>(
+    one: impl Iterator<Item = &'a Xid>,
+    other: impl Iterator<Item = &'a Xid>,
+) -> impl Iterator<Item = &'a Xid> {
+    let (mut one, mut other) = (one.peekable(), other.peekable());
+    std::iter::from_fn(move || {
+        let first = *one.peek().into_iter().chain(other.peek()).min()?;
+        one.next_if_eq(&first);
+        other.next_if_eq(&first);
+        Some(first)
+    })
 }

@@ -2,6 +2,7 @@
 //! than its next message, because that message may arrive only later.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::Xid;
@@ -27,6 +28,15 @@ impl HeldKeys {
             held.add(xid, keys);
         }
         Ok(held)
+    }
+
+    pub(super) fn has_branch(&self, xid: &Xid) -> bool {
+        self.by_branch.contains_key(xid)
+    }
+
+    pub(super) fn branches_after(&self, after: Option<&Xid>) -> impl Iterator<Item = &Xid> {
+        let start = after.map_or(Bound::Unbounded, Bound::Excluded);
+        self.by_branch.range::<Xid, _>((start, Bound::Unbounded)).map(|(xid, _)| xid)
     }
 
     fn add(&mut self, xid: Xid, keys: Vec<QueueKey>) {

@@ -100,11 +100,11 @@ async fn ask_in_doubt(core: &Core) -> Option<Vec<TransactionView>> {
     Some(found)
 }
 
-/// Fetches the first page of prepared foreign branches. A full page is already enough to raise an alert.
+/// Fetches the first page of prepared or held foreign branches. A full page is already enough to raise an alert.
 async fn ask_foreign(core: &Core) -> Option<Vec<ForeignBranch>> {
     match core.send_request(Request::ListForeign { unprepared: false, after: None, limit: IN_DOUBT_MAX }).await {
         Ok(Ok(Response::Foreign(mut branches))) => {
-            branches.retain(|branch| matches!(branch.state, ForeignState::Prepared { .. }));
+            branches.retain(|branch| matches!(branch.state, ForeignState::Prepared { .. } | ForeignState::Held));
             Some(branches)
         }
         Ok(Ok(_) | Err(_)) | Err(_) => None,

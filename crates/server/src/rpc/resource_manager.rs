@@ -2,7 +2,7 @@
 //! 2.3). The service is stateless: it translates each call into a request to the state machine.
 
 use handfast_coordinator::Identity;
-use handfast_protocol::{CoordinatorId, Incarnation, Outcome, PrepareVote, Xid};
+use handfast_protocol::{BranchCommit, COMMITS_AT_ONCE_MAX, CoordinatorId, Incarnation, Outcome, PrepareVote, Xid};
 use handfast_queue::leader;
 use handfast_queue::leader::RequestRefused;
 use handfast_state_machine::participant::{self, NoVote};
@@ -82,10 +82,11 @@ fn ended(
     Ok(tonic::Response::new(v1::EndReply { heuristic: v1::Heuristic::from(heuristic).into() }))
 }
 
-/// `unavailable` while the server does not lead. Any other refusal is final.
+/// `unavailable` while the server does not lead, and `aborted` if it has ceased to. Any other refusal is final.
 fn failed(refusal: &Refusal) -> Status {
     match refusal {
         Refusal::NotLeader => Status::unavailable(refusal.to_string()),
+        Refusal::Unknown => Status::aborted(refusal.to_string()),
         Refusal::Denied(_) | Refusal::OtherUsers | Refusal::NoUser => Status::permission_denied(refusal.to_string()),
         _ => Status::failed_precondition(refusal.to_string()),
     }
@@ -140,20 +141,29 @@ impl ResourceManager for Participant {
         request: tonic::Request<v1::CommitRequest>,
     ) -> Result<tonic::Response<v1::EndReply>, Status> {
         let user = &principal(&request)?;
-        let may_defer = commit_headers::has_deferral(request.metadata());
-        let xid = xid(request.into_inner().xid)?;
-        let commit = match may_defer {
-            true => leader::Request::CommitUnlessOrdered { xid },
-            false => leader::Request::Commit { xid, one_phase: false },
-        };
-        match self.request_queues(user, commit).await? {
-            Err(RequestRefused::KeepsOrder { .. }) => {
-                let mut response = tonic::Response::new(v1::EndReply::default());
-                commit_headers::set_deferral(response.metadata_mut());
-                Ok(response)
-            }
-            response => ended(Outcome::Committed, response),
+        // A coordinator without `CommitMany` cannot release a hold, but repeats this call after its databases (P202).
+        if commit_headers::has_deferral(request.metadata()) {
+            let mut response = tonic::Response::new(v1::EndReply::default());
+            commit_headers::set_deferral(response.metadata_mut());
+            return Ok(response);
         }
+        let xid = xid(request.into_inner().xid)?;
+        ended(Outcome::Committed, self.request_queues(user, leader::Request::Commit { xid, one_phase: false }).await?)
+    }
+
+    async fn commit_many(
+        &self,
+        request: tonic::Request<v1::CommitManyRequest>,
+    ) -> Result<tonic::Response<v1::CommitManyReply>, Status> {
+        let user = &principal(&request)?;
+        let commits = request.into_inner().commits.into_iter().take(COMMITS_AT_ONCE_MAX).map(BranchCommit::try_from);
+        let commits = commits.collect::<Result<_, _>>().map_err(|wrong| Status::invalid_argument(wrong.to_string()))?;
+        let results = match self.request_queues(user, leader::Request::CommitMany { commits }).await? {
+            Ok(leader::Response::Committed(results)) => results,
+            Ok(other) => return Err(Status::internal(format!("not an answer to commit: {other:?}"))),
+            Err(refusal) => vec![participant::committed_before(&refusal).ok_or_else(|| refused(&refusal))?],
+        };
+        Ok(tonic::Response::new(v1::CommitManyReply { results: results.into_iter().map(Into::into).collect() }))
     }
 
     async fn rollback(

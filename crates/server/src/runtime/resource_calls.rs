@@ -99,7 +99,7 @@ fn name_of(request: &ResourceRequest) -> &'static str {
         ResourceRequest::Attach { .. } => "attach",
         ResourceRequest::Scan { .. } => "scan",
         ResourceRequest::Prepare { .. } => "prepare",
-        ResourceRequest::Commit { .. } | ResourceRequest::CommitUnlessOrdered { .. } => "commit",
+        ResourceRequest::Commit { .. } | ResourceRequest::CommitMany { .. } => "commit",
         ResourceRequest::Rollback { .. } | ResourceRequest::Abort { .. } => "rollback",
         ResourceRequest::Fence { .. } | ResourceRequest::FenceAll { .. } => "fence",
         ResourceRequest::Inspect { .. } | ResourceRequest::Probe { .. } => "inspect",

@@ -176,7 +176,7 @@ fn of_queues(context: StepContext<'_>, request: &leader::Request) -> Result<Opti
         | Request::Rollback { .. }
         | Request::Recover { .. }
         | Request::Forget { .. }
-        | Request::CommitUnlessOrdered { .. }
+        | Request::CommitMany { .. }
         | Request::Abort { .. }
         | Request::ShowDeadLetter { .. }
         | Request::ListGroups

@@ -166,7 +166,7 @@ impl Leader {
     fn check_ownership(
         &self,
         context: StepContext<'_>,
-        Caller { user, connection, .. }: Caller,
+        caller @ Caller { user, connection, .. }: Caller,
         ownership: &Ownership<'_>,
     ) -> Result<(), Refusal> {
         let access = &context.state.access;
@@ -202,6 +202,9 @@ impl Leader {
                     None => leads(),
                 }
             }
+            Ownership::EndAll(commits) => commits.iter().try_for_each(|commit| {
+                self.check_ownership(context, caller, &Ownership::End { xid: &commit.xid, rolls_back: false })
+            }),
             Ownership::Coordinator(coordinator) => match access.user_of_coordinator(*coordinator) {
                 Some(speaker) if speaker != user => Err(Refusal::OtherUsers),
                 None if is_other_machine(context, user, coordinator.0) => {

@@ -258,9 +258,7 @@ fn queue_row(request: &leader::Request) -> Row {
         Request::Join { .. } => (InTransaction, Free, Small, NoBodies, Session, Queues),
         Request::End { .. } => (InTransaction, Free, Small, NoBodies, AnyCall, Queues),
         Request::Prepare { .. } => (Durable, Free, Small, NoBodies, AnyCall, Queues),
-        Request::Commit { .. } | Request::CommitUnlessOrdered { .. } => {
-            (Commit, Free, Small, NoBodies, AnyCall, Queues)
-        }
+        Request::Commit { .. } | Request::CommitMany { .. } => (Commit, Free, Small, NoBodies, AnyCall, Queues),
         Request::Rollback { .. } => (Durable, Free, Small, NoBodies, AnyCall, Queues),
         Request::Abort { .. } => (Durable, Free, Small, NoBodies, AnyCall, Queues),
         Request::Recover { .. } => (Effect::None, Free, List, NoBodies, AnyCall, Queues),

@@ -2,7 +2,9 @@
 
 use handfast_access as access;
 use handfast_coordinator as coordinator;
-use handfast_protocol::{CoordinatorId, GlobalId, MessageId, QueueName, QueuePart, Rights, Settings, Xid};
+use handfast_protocol::{
+    BranchCommit, CoordinatorId, GlobalId, MessageId, QueueName, QueuePart, Rights, Settings, Xid,
+};
 use handfast_queue::BodyId;
 use handfast_queue::leader::{self, MessageSearch, MoveTarget, NewMessage, SubscriptionRequest};
 
@@ -94,6 +96,8 @@ pub(crate) enum Ownership<'a> {
         xid: &'a Xid,
         rolls_back: bool,
     },
+    /// Like `End`, for each of these commits.
+    EndAll(&'a [BranchCommit]),
     /// The coordinator must not be bound to another user (S9).
     Coordinator(CoordinatorId),
 }
@@ -326,8 +330,8 @@ fn queue_permissions(request: &leader::Request) -> Requirements<'_> {
         Request::Prepare { xid }
         | Request::Abort { xid, .. }
         | Request::Commit { xid, .. }
-        | Request::CommitUnlessOrdered { xid }
         | Request::Forget { xid } => own(Ownership::End { xid, rolls_back: false }),
+        Request::CommitMany { commits } => own(Ownership::EndAll(commits)),
         Request::Rollback { xid, .. } => own(Ownership::End { xid, rolls_back: true }),
         Request::Recover { .. } => on_manager(Rights::COORDINATE, "recover branches"),
         Request::ShowDeadLetter { id } => {

@@ -16,15 +16,15 @@ use uuid::Uuid;
 use crate::rights::{add, grant};
 use crate::world::{World, message, queue, resource};
 
-fn identity_of(coordinator: u128, incarnation: u64, epoch: u64) -> Identity {
+pub fn identity_of(coordinator: u128, incarnation: u64, epoch: u64) -> Identity {
     Identity { coordinator: CoordinatorId(Uuid::from_u128(coordinator)), incarnation: Incarnation(incarnation), epoch }
 }
 
-fn attach(world: &mut World, identity: Identity, approach: Approach) -> Result<Response, Refusal> {
+pub fn attach(world: &mut World, identity: Identity, approach: Approach) -> Result<Response, Refusal> {
     world.get(Request::Attach { coordinator_identity: identity, approach })
 }
 
-fn branch(coordinator: u128, sequence: u64) -> Xid {
+pub fn branch(coordinator: u128, sequence: u64) -> Xid {
     let coordinator = CoordinatorId(Uuid::from_u128(coordinator));
     GlobalId { coordinator, incarnation: Incarnation(1), epoch: 1, sequence }.branch(Bqual::new("north").unwrap())
 }
@@ -42,7 +42,7 @@ fn prepare(world: &mut World, xid: &Xid) {
     assert_eq!(voted, Ok(Response::Queue(leader::Response::Voted(PrepareVote::Commit))));
 }
 
-fn recover(world: &mut World, coordinator: u128, after: Option<&Xid>, limit: usize) -> Vec<Xid> {
+pub fn recover(world: &mut World, coordinator: u128, after: Option<&Xid>, limit: usize) -> Vec<Xid> {
     let coordinator = CoordinatorId(Uuid::from_u128(coordinator));
     match world.get(Request::Recover { coordinator, after: after.cloned(), limit }) {
         Ok(Response::Recovered(xids)) => xids,

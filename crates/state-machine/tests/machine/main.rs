@@ -17,6 +17,7 @@ mod early;
 mod epochs;
 mod express;
 mod foreign;
+mod held_commits;
 mod issuers;
 mod limits;
 mod marker;

@@ -8,6 +8,7 @@ mod dependents;
 mod early;
 mod envelopes;
 mod exploration;
+mod holds;
 mod keys;
 mod leaders;
 mod mutants;

@@ -73,7 +73,7 @@ impl Database {
                 self.write_and_respond(caller, nothing, ResourceResponse::Voted(PrepareVote::Commit));
             }
             ResourceRequest::Prepare { .. }
-            | ResourceRequest::CommitUnlessOrdered { .. }
+            | ResourceRequest::CommitMany { .. }
             | ResourceRequest::Abort { .. }
             | ResourceRequest::Forget { .. } => {
                 self.refuse(caller, "a database is prepared by its client");

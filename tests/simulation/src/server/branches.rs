@@ -4,7 +4,7 @@
 use handfast_coordinator::{CallFailed, Identity, ResourceRequest, ResourceResponse};
 use handfast_protocol::{CoordinatorId, GlobalId, Outcome, PrepareVote, Xid};
 use handfast_queue::leader::{self, RequestRefused};
-use handfast_state_machine::participant::{NoVote, ended_before, prepare_refused};
+use handfast_state_machine::participant::{NoVote, committed_before, ended_before, prepare_refused};
 use handfast_state_machine::{Approach, Attached, Attachment, Refusal, Request, Response};
 
 use crate::limits::SCAN_PAGE;
@@ -32,7 +32,7 @@ pub fn asked_of_queues(request: &ResourceRequest) -> Option<Request> {
     let verb = match request {
         ResourceRequest::Prepare { xid } => leader::Request::Prepare { xid: xid.clone() },
         ResourceRequest::Commit { xid } => leader::Request::Commit { xid: xid.clone(), one_phase: false },
-        ResourceRequest::CommitUnlessOrdered { xid } => leader::Request::CommitUnlessOrdered { xid: xid.clone() },
+        ResourceRequest::CommitMany { commits } => leader::Request::CommitMany { commits: commits.clone() },
         ResourceRequest::Rollback { xid } => leader::Request::Rollback { xid: xid.clone(), blame: None },
         ResourceRequest::Abort { xid, cause } => leader::Request::Abort { xid: xid.clone(), cause: (**cause).clone() },
         ResourceRequest::Forget { xid } => leader::Request::Forget { xid: xid.clone() },
@@ -87,17 +87,21 @@ pub fn next(request: &ResourceRequest, progress: Progress, response: Result<Resp
             }
             NoVote::Unknown => Next::Respond(Err(refused_by(&refused))),
         },
-        (_, Err(Refusal::Queue(RequestRefused::KeepsOrder { .. }))) => Next::Respond(Ok(ResourceResponse::Deferred)),
-        (
-            ResourceRequest::Commit { .. } | ResourceRequest::CommitUnlessOrdered { .. },
-            Err(Refusal::Queue(refused)),
-        ) => Next::Respond(ended(Outcome::Committed, &refused)),
+        (ResourceRequest::CommitMany { .. }, Ok(Response::Queue(leader::Response::Committed(results)))) => {
+            Next::Respond(Ok(ResourceResponse::Committed(results)))
+        }
+        (ResourceRequest::CommitMany { .. }, Err(Refusal::Queue(refused))) => {
+            let first = committed_before(&refused).ok_or_else(|| refused_by(&refused));
+            Next::Respond(first.map(|first| ResourceResponse::Committed(vec![first])))
+        }
+        (ResourceRequest::Commit { .. }, Err(Refusal::Queue(refused))) => {
+            Next::Respond(ended(Outcome::Committed, &refused))
+        }
         (ResourceRequest::Rollback { .. } | ResourceRequest::Abort { .. }, Err(Refusal::Queue(refused))) => {
             Next::Respond(ended(Outcome::RolledBack, &refused))
         }
         (
             ResourceRequest::Commit { .. }
-            | ResourceRequest::CommitUnlessOrdered { .. }
             | ResourceRequest::Rollback { .. }
             | ResourceRequest::Abort { .. }
             | ResourceRequest::Forget { .. },

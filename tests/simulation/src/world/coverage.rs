@@ -7,7 +7,6 @@ use std::ops::ControlFlow;
 use handfast_coordinator::{self as coordinator, CallFailed, KnownOutcome, ResourceRequest, ResourceResponse};
 use handfast_protocol::{PrepareVote, RollbackReason, Xid};
 use handfast_queue::MessageKey;
-use handfast_queue::leader::RequestRefused;
 use handfast_state_machine::{Refusal, Response};
 
 use super::event::SimEvent;
@@ -51,6 +50,16 @@ impl World {
         self.probes[Probe::KeyBatches] += u64::from(keys().count() > keys().collect::<BTreeSet<_>>().len());
         self.probes[Probe::FailedAlone] += u64::from(job.receives > 1 && has_failed);
         self.probes[Probe::ReceivedByKey] += u64::from(self.slots[id.0].client.receives_by_key());
+    }
+
+    /// Counts the commits that arrive for branches which have ended at the queue manager.
+    pub(super) fn notice_late_commits(&mut self, request: &ResourceRequest) {
+        let ResourceRequest::CommitMany { commits } = request else { return };
+        let Some(process) = &self.servers[&ServerId::Queues].process else { return };
+        let queue = &process.node().state().queue;
+        let late =
+            commits.iter().filter(|commit| !queue.is_prepared(&commit.xid) && !queue.awaits_release(&commit.xid));
+        self.probes[Probe::LateCommits] += late.count() as u64;
     }
 
     /// Counts the messages that an exclusive reader gets while its previous transaction is still prepared.
@@ -102,10 +111,6 @@ impl World {
             (Waiter::Session { .. }, Ok(Response::Coordinator(coordinator::Response::Outcome(known)))) => {
                 self.probes[Probe::Presumed] += u64::from(*known == presumed);
             }
-            (
-                Waiter::Caller { request: ResourceRequest::Commit { .. }, .. },
-                Err(Refusal::Queue(RequestRefused::TransactionNotActive { .. })),
-            ) => self.probes[Probe::LateCommits] += 1,
             (Waiter::Session { session, .. }, Ok(Response::Begun { .. } | Response::BegunMany { .. })) => {
                 self.notice_read_ahead(*session);
             }

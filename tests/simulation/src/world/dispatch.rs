@@ -249,6 +249,7 @@ impl World {
             self.push(SimEvent::Called { from: names::QUEUES, caller, result });
             return Ok(());
         }
+        self.notice_late_commits(&req);
         let early = match (&req, self.plan.scenario.mutant) {
             (ResourceRequest::Rollback { .. } | ResourceRequest::Abort { .. }, Mutant::ForgetsToRollBack) => {
                 Some(ResourceResponse::Done)

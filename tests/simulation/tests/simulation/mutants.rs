@@ -24,7 +24,7 @@ const THREADS: usize = 2;
 
 /// Each mutant with its expected failure: the property that does not hold or the way in which the run gets stuck, and
 /// sometimes words of the message.
-const EXPECTED: [(&str, &str); 85] = [
+const EXPECTED: [(&str, &str); 87] = [
     ("answers-before-sync", "A11"),
     ("purges-before-flush", "broken"),
     ("skips-replay", "A10"),
@@ -75,6 +75,8 @@ const EXPECTED: [(&str, &str); 85] = [
     ("responds-before-services", "A11"),
     ("notifies-out-of-order", "A8"),
     ("commits-beside-databases", "A41"),
+    ("ignores-hold", "A5"),
+    ("commits-backwards", "A8"),
     ("adopts-without-operator", "A7"),
     ("clears-markers-early", "A7"),
     ("drops-prepared", "A1"),

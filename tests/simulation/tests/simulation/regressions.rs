@@ -24,7 +24,7 @@ const FOUND: [(&str, &str); 15] = [
          settings=1 keys=3 by-key=1 seed=4370713561531403076 only=2,5,10,16,17,18,20,21,49",
     ),
     (
-        "the checker let no commit pass a keyed receive whose database was down, although P186 does",
+        "later commits passed a keyed receive whose database was down",
         "standalone-two-phase orders=42 clients=3 flush-every=2 imported=5 ballast=66 combined=2 settings=1 journal=1 \
          keys=3 by-key=1 seed=6540557078783623494 only=3",
     ),

@@ -270,7 +270,7 @@ const RULES: &[(&str, &str, &[&str])] = &[
         "P19",
         "a later transaction overtakes one that was already reported as committed, so messages are out of order and \
          a client cannot find what it just committed",
-        &["notifies-out-of-order", "responds-before-services"],
+        &["notifies-out-of-order", "commits-backwards", "responds-before-services"],
     ),
     ("P22", "PostgreSQL is down for five retries, and a valid order is dead-lettered", &["blames-for-outages"]),
     (
@@ -318,7 +318,25 @@ const RULES: &[(&str, &str, &[&str])] = &[
             "crates/state-machine/tests/machine/recent_commits.rs::p187_an_enlist_and_a_peek_wait_for_phase_two_unless_the_database_fails",
         ],
     ),
-    ("P186", "the second order misses the row of the first", &["commits-beside-databases"]),
+    (
+        "P200",
+        "a consumer finds no row for its message, or the second order misses the row of the first",
+        &["ignores-hold", "commits-beside-databases"],
+    ),
+    (
+        "P201",
+        "a restored queue manager hides a committed message for ever",
+        &[
+            "crates/state-machine/tests/machine/held_commits.rs::p201_a_held_branch_is_listed_until_something_releases_it",
+        ],
+    ),
+    (
+        "P202",
+        "an earlier version shows a message before its row",
+        &[
+            "crates/drivers/tests/drivers/service.rs::p202_a_service_without_commit_many_gets_single_commits_and_no_hold",
+        ],
+    ),
     (
         "P122",
         "a daily limit dead-letters the whole queue",

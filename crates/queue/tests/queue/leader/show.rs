@@ -192,6 +192,7 @@ impl World {
             }
             Ok(Response::Forced { xid, outcome }) => format!("Forced {} {outcome}", show_xid(xid)),
             Ok(Response::BodyPart(bytes)) => format!("BodyPart of {} bytes", bytes.len()),
+            Ok(Response::Committed(results)) => format!("Committed {results:?}"),
             Ok(Response::Branches(xids)) => {
                 format!("Branches [{}]", xids.iter().map(show_xid).collect::<Vec<_>>().join(" "))
             }

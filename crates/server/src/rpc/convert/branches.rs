@@ -101,17 +101,19 @@ pub fn encode_foreign(branch: &ForeignBranch) -> v1::TransactionState {
         ForeignState::Unprepared { is_active: true, .. } => ("active", "active here", "Started here", None),
         ForeignState::Unprepared { is_active: false, .. } => ("ended", "ended here", "Started here", None),
         ForeignState::Prepared { .. } => ("in-doubt", "prepared here", "Prepared here", None),
+        ForeignState::Held => ("committing", "committed here, messages held", "Committed here", None),
         ForeignState::Forced(outcome) => ("forced", "completed by an operator", "Forced here", Some(outcome)),
     };
     let heuristic = outcome.map(|outcome| match outcome {
         Outcome::Committed => Heuristic::Commit,
         Outcome::RolledBack => Heuristic::Rollback,
     });
+    let held = (branch.state == ForeignState::Held).then_some(Outcome::Committed);
     let bqual = std::str::from_utf8(xid.bqual.as_bytes()).map_or_else(|_| xid.bqual.to_string(), str::to_owned);
     v1::TransactionState {
         gtrid: xid.to_string(),
         state: state.to_owned(),
-        outcome: outcome.map(|outcome| outcome.to_string()).unwrap_or_default(),
+        outcome: outcome.or(held).map(|outcome| outcome.to_string()).unwrap_or_default(),
         began_at_ms: Some(branch.since.0),
         age_ms: Some(milliseconds(branch.age)),
         branches: vec![v1::TransactionBranch {
@@ -143,6 +145,11 @@ fn suggestion(ForeignBranch { xid, state, .. }: &ForeignBranch) -> String {
             };
             format!("{who}. Until then messages stay locked ({received}) or invisible ({sent})")
         }
+        ForeignState::Held => format!(
+            "it has committed. Its messages and order keys wait until its coordinator reports that the databases have \
+             committed too; see there: handfast --server ITS-URL transaction show {xid}. If the coordinator will not \
+             return, commit the databases, and then run: handfast transaction resolve {xid} commit --force"
+        ),
         ForeignState::Forced(outcome) => format!(
             "an operator has {outcome} it here. Reconcile the data; if its coordinator will not return, then run: \
              handfast transaction resolve {xid} forget"

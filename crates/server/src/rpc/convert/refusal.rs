@@ -75,7 +75,7 @@ fn queue_refusal_code(refused: &leader::RequestRefused) -> Code {
         RequestRefused::TransactionNotActive { .. } => Code::TransactionNotActive,
         RequestRefused::RolledBack { .. } => Code::RolledBack,
         RequestRefused::DuplicateXid { .. } => Code::DuplicateXid,
-        RequestRefused::NotEnded { .. } | RequestRefused::NotPrepared { .. } | RequestRefused::KeepsOrder { .. } => {
+        RequestRefused::NotEnded { .. } | RequestRefused::NotPrepared { .. } | RequestRefused::AwaitsRelease { .. } => {
             Code::Invalid
         }
         RequestRefused::NullXid | RequestRefused::NeedsForce { .. } | RequestRefused::OnlyRollback { .. } => {

@@ -54,7 +54,7 @@ pub fn reply(response: Response) -> v1::Reply {
 fn encode_queue_response(response: leader::Response) -> Wire {
     use leader::Response;
     match response {
-        Response::Done | Response::Forced { .. } => Wire::Done(v1::Done::default()),
+        Response::Done | Response::Forced { .. } | Response::Committed(_) => Wire::Done(v1::Done::default()),
         Response::Queues(queues) | Response::Found { page: queues, .. } => {
             Wire::Queues(v1::Queues { queues: queues.iter().map(encode_queue).collect() })
         }

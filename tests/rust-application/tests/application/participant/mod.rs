@@ -348,7 +348,7 @@ async fn a_message_whose_prepare_fails_or_is_refused_lets_the_next_one_pass() ->
 }
 
 #[tokio::test]
-async fn p186_an_ordered_message_waits_for_the_last_commit() -> HandlerResult {
+async fn p200_an_ordered_message_waits_for_the_last_commit() -> HandlerResult {
     /// Its commits are slow, so the queue manager's are first.
     struct Slow(Archive);
     impl Participant for Slow {
