@@ -65,6 +65,16 @@ impl LiveTransaction {
             && matches!(self.awaits, Awaits::Query | Awaits::Application { .. })
             && !self.awaits_owner()
     }
+
+    /// Whether this is a join whose client may still report. Its marker is checked only for the sends that wait for it
+    /// (P212), and the result decides nothing (P11).
+    fn awaits_report(&self) -> bool {
+        self.phase == Phase::Delegated && !self.is_within() && self.early.as_ref().is_none_or(|it| !it.has_reported)
+    }
+
+    fn is_decided_by_check(&self) -> bool {
+        self.needs_check() && !self.awaits_report()
+    }
 }
 
 impl Coordinator {
@@ -238,6 +248,21 @@ impl Coordinator {
         self.checks(&name).reporters.insert(connection);
     }
 
+    /// Has the marker of a transaction checked, because sends wait for its outcome (P212). They share the next round,
+    /// before which most joins report, unless the marker is known to stay open for long.
+    pub fn check_for_sends(
+        &mut self,
+        (state, store, now): (&State, &dyn Store, Timestamp),
+        id: GlobalId,
+        out: &mut Vec<Action>,
+    ) {
+        match self.transactions.get(&id).filter(|found| found.needs_check()) {
+            Some(found) if found.awaits.is_open() => self.check_now(&mut Context { state, store, now, out }, id),
+            Some(_) => _ = self.watch(now, id),
+            None => {}
+        }
+    }
+
     /// Returns a resource whose next round has reports of this session to answer, unless its last round has failed.
     pub fn deferred_round(&self, connection: ConnectionId) -> Option<ResourceName> {
         let is_deferred = |checks: &Checks| checks.failures == 0 && checks.reporters.contains(&connection);
@@ -322,7 +347,9 @@ impl Coordinator {
     /// Acts on what a check has found, unless a fence must decide.
     fn needs_fence(&mut self, cx: &mut Context<'_>, (id, name): (GlobalId, &ResourceName), found: MarkerState) -> bool {
         let needs_row = self.may_be_dropped(cx, id, name) || self.may_be_at_copy(id, name);
-        let Some(transaction) = self.transactions.get_mut(&id).filter(|it| it.needs_check()) else { return false };
+        let Some(transaction) = self.transactions.get_mut(&id).filter(|it| it.is_decided_by_check()) else {
+            return false;
+        };
         let since = if let Awaits::Application { since } = transaction.awaits { since } else { cx.now };
         transaction.awaits = if found == MarkerState::Open { Awaits::Application { since } } else { Awaits::Query };
         transaction.failure = None;
@@ -397,7 +424,9 @@ impl Coordinator {
         let again = cx.now.after(backoff(checks.failures));
         self.schedule_round(again, name);
         for &id in ids {
-            let Some(transaction) = self.transactions.get_mut(&id).filter(|it| it.needs_check()) else { continue };
+            let Some(transaction) = self.transactions.get_mut(&id).filter(|it| it.is_decided_by_check()) else {
+                continue;
+            };
             (transaction.awaits, transaction.failure) = (Awaits::Query, Some(failure.clone()));
             match transaction.phase {
                 Phase::Holding => self.hold_is_stuck(cx, id, failure),

@@ -112,6 +112,14 @@ impl Coordinator {
         }
     }
 
+    /// Whether the transaction is in doubt, or its conclusion waits for that of a predecessor (C5).
+    pub fn is_unconcluded(&self, id: GlobalId) -> bool {
+        self.transactions.get(&id).is_some_and(|transaction| match transaction.phase {
+            Phase::Concluding { outcome: Outcome::Committed } => transaction.link.is_committed,
+            phase => phase == Phase::InDoubt,
+        })
+    }
+
     /// Whether the transaction's databases may have committed, and no failure keeps the coordinator from learning that.
     pub fn is_nearly_committed(&self, id: GlobalId) -> bool {
         self.transactions.get(&id).is_some_and(|transaction| {

@@ -202,6 +202,10 @@ impl Coordinator {
         self.may_join(id, &name).map(drop)
     }
 
+    pub fn is_within(&self, id: GlobalId) -> bool {
+        self.transactions.get(&id).is_some_and(LiveTransaction::is_within)
+    }
+
     /// Whether the transaction has been prepared at the end of `within`, and is undecided.
     pub fn is_prepared_within(&self, id: GlobalId) -> bool {
         let is_prepared = |found: &LiveTransaction| matches!(found.phase, Phase::Delegated | Phase::InDoubt);

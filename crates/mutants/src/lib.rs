@@ -467,6 +467,12 @@ mutants! {
     /// A delivery does not wait for a queue of its name that is being created (P38).
     EntersUncheckedQueue = "enters-unchecked-queue",
 
+    // The order of sends.
+    /// A send takes its position although an earlier one of its client or key may have committed (P210).
+    OvertakesCommitted = "overtakes-committed",
+    /// A send passes a transaction that a check has found open, although the check began before the send (P212).
+    PassesByEarlierCheck = "passes-by-earlier-check",
+
     // Outboxes.
     /// A batch of rows begins while its predecessor is in doubt (O1).
     OvertakesBatch = "overtakes-batch",

@@ -270,6 +270,8 @@ pub enum Refused {
     DeadLetterQueue,
     #[error("transaction {xid} is in doubt on queue {name}; resolve it first")]
     QueueInDoubt { name: QueueName, xid: Xid },
+    #[error("messages for queue {name} ({messages}) are held behind a transaction that is in doubt; resolve it first")]
+    SendsHeld { name: QueueName, messages: u64 },
     #[error(
         "the order of queue {name} can change only while it is empty and no transaction is in doubt there; wait until \
          its messages are received, or create a new queue and move them: handfast queue move {name} NEW"

@@ -204,6 +204,9 @@ pub const ORDERED_REPLAYS_LEVEL: u16 = 31;
 /// The number of the latest replayed messages that are counted (Q63). It is part of the stored format.
 pub const REPLAYED_KEPT: u64 = 10_000_000;
 
+/// After how many bytes a command places no further waiting sends (P210). All members must have the same value.
+pub const PLACED_BYTES_MAX: usize = 1 << 20;
+
 /// The first feature level with outboxes, whose dead letters are also indexed by the ids of their rows.
 pub const OUTBOX_LEVEL: u16 = 32;
 

@@ -99,6 +99,7 @@ const REPAIR_CLOCK: u8 = 11;
 const KEEP_LOCKS: u8 = 12;
 const FORGET_LOCKS: u8 = 13;
 const OUTBOX: u8 = 14;
+const PENDING: u8 = 15;
 
 /// The size of an entry's header: version, epoch, time, number and command count, all little-endian.
 const HEAD_BYTES: usize = 1 + 8 + 8 + 8 + 4;
@@ -215,6 +216,10 @@ fn encode_command(command: &Command, bytes: &mut Vec<u8>) {
         Command::Outbox(command) => {
             bytes.push(OUTBOX);
             part(bytes, |bytes| outbox::encode_command(command, bytes));
+        }
+        Command::Pending(command) => {
+            bytes.push(PENDING);
+            part(bytes, |bytes| handfast_queue::encode_pending_command(command, bytes));
         }
         Command::Audit(command) => {
             bytes.push(AUDIT);
@@ -337,6 +342,7 @@ fn decode_command(rest: &mut Bytes) -> Result<Command, BatchUnreadable> {
             Ok(Command::ForgetLocks { id: decode_id(&id)?, parts })
         }
         OUTBOX => Ok(Command::Outbox(Box::new(outbox::decode_command(&next_part(rest)?)?))),
+        PENDING => Ok(Command::Pending(handfast_queue::decode_pending_command(&next_part(rest)?)?)),
         AUDIT => Ok(Command::Audit(Box::new(audit::decode_command(&next_part(rest)?)?))),
         other => Err(BatchUnreadable::Kind(other)),
     }

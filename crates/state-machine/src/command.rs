@@ -65,6 +65,7 @@ pub enum Command {
         parts: u32,
     },
     Outbox(Box<OutboxCommand>),
+    Pending(queue::PendingCommand),
 }
 
 /// The result of applying one command.
@@ -94,6 +95,7 @@ pub enum Applied {
         has_effect: bool,
     },
     Locks,
+    Pending,
     Outbox {
         has_effect: bool,
     },

@@ -38,6 +38,11 @@ pub enum Event {
         claim: Arc<GroupsClaim>,
         request: Request,
     },
+    /// The session belongs to this client (P211). The event precedes its sends.
+    Connected {
+        connection: ConnectionId,
+        client: handfast_queue::ClientId,
+    },
     KeepAlive {
         connection: ConnectionId,
     },

@@ -38,6 +38,7 @@ use logged_locks::{AwaitingLocks, Logging};
 use machines::Envelopes;
 use outages::Probes;
 use outboxes::Drain;
+use pending_sends::PendingSends;
 use rollbacks::{Awaited, Rollbacks};
 use sources::Sources;
 pub(crate) use topics::suspended_subscriptions;
@@ -65,6 +66,7 @@ mod opened_envelopes;
 mod outages;
 mod outbound;
 mod outboxes;
+mod pending_sends;
 mod positions;
 mod remote_views;
 mod remotes;
@@ -98,6 +100,7 @@ pub(crate) struct Leader {
     beginning: BTreeMap<RequestId, (GlobalId, (Duration, bool))>,
     rollbacks: Rollbacks,
     probes: Probes,
+    pending: PendingSends,
     logging: BTreeMap<GlobalId, Logging>,
     awaiting_locks: AwaitingLocks,
     shown: ReadableBodies,
@@ -143,6 +146,7 @@ impl Leader {
             beginning: BTreeMap::new(),
             rollbacks: Rollbacks::default(),
             probes: Probes::default(),
+            pending: PendingSends::default(),
             logging: BTreeMap::new(),
             awaiting_locks: BTreeMap::new(),
             shown: ReadableBodies::default(),
@@ -217,6 +221,7 @@ impl Leader {
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         self.expect_change(context, caller, &req)?;
+        self.pending.connection = Some(caller.connection);
         if context.state.calendar.is_repaired() {
             context.state.calendar.convert_request(&mut req);
         }
@@ -393,11 +398,19 @@ impl Leader {
         }
         let (first, is_list) = (out.len(), matches!(req, coordinator::Request::ListResources));
         let has_views = is_list || matches!(req, coordinator::Request::ShowResource { .. });
+        let reported = if let coordinator::Request::Report { id, .. } = req { Some(id) } else { None };
         self.step_coordinator(context, coordinator::Event::Request { caller, request: req }, out)?;
+        if let Some(id) = reported {
+            self.note_report(context, id, out);
+        }
         if has_views {
             self.describe_outboxes(context, is_list, &mut out[first..]);
         }
         Ok(())
+    }
+
+    pub fn connected(&mut self, connection: ConnectionId, client: handfast_queue::ClientId) {
+        self.manager.name_client(connection, client);
     }
 
     /// Rolls back the transactions of a lost connection. If its client `has_vanished`, their received messages count as
@@ -472,12 +485,13 @@ impl Leader {
     pub fn caught_up(
         &mut self,
         context: StepContext<'_>,
-        promoted: Promoted,
+        mut promoted: Promoted,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
-        let mut actions = Vec::new();
+        let (awaited, mut actions) = (mem::take(&mut promoted.awaited), Vec::new());
         self.manager.caught_up(&context.state.queue, context.store, context.now, promoted, &mut actions)?;
         self.carry_manager(context, actions, out)?;
+        self.serve_waiting_sends(context, &awaited, out)?;
         self.distribute(context, out)?;
         self.drive_directory(context, out)?;
         self.drive(context, out)
@@ -551,7 +565,8 @@ impl Leader {
                     }
                 }
                 coordinator::Action::Call { call, resource, request: req } => {
-                    out.push(Action::Call { call, resource, request: req })
+                    self.note_call(context, call, &req);
+                    out.push(Action::Call { call, resource, request: req });
                 }
                 coordinator::Action::Barrier { barrier } => out.push(Action::Barrier { barrier }),
                 coordinator::Action::Note(note) => Leader::note(context, note, out)?,
@@ -619,6 +634,7 @@ impl Leader {
         continuation: Continuation,
         out: &mut Vec<Action>,
     ) {
+        self.name_sender_of(context, &command);
         if self.expects_changes() {
             self.propose_expected(context, command, continuation, out);
         } else {

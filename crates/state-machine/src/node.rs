@@ -307,7 +307,8 @@ impl<S: Store> Node<S> {
     /// Lets a request wait if it would miss a commit (P187), and handles those whose wait has ended.
     fn step_after_commits(&mut self, now: Timestamp, event: Event, out: &mut Vec<Action>) -> Result<(), Fatal> {
         if let Some(leader) = &self.leader {
-            let commits = recent_commits::awaited_by(&event, (&self.state.queue, &self.store), leader.coordinator())?;
+            let commits =
+                recent_commits::awaited_by((now, &event), (&self.state.queue, &self.store), leader.coordinator())?;
             if !commits.is_empty() {
                 self.waiting.push(now, event, self.address, commits);
                 return Ok(());
@@ -417,6 +418,7 @@ impl<S: Store> Node<S> {
         let Some(leader) = &mut self.leader else { return Ok(()) };
         let context = StepContext::new(&self.state, &self.store, now);
         match event {
+            Event::Connected { connection, client } => leader.connected(connection, client),
             Event::KeepAlive { connection } => leader.keep_alive(context, connection, out)?,
             Event::Disconnected { connection } => leader.disconnected(context, connection, true, out)?,
             Event::Interrupted { connection } => leader.disconnected(context, connection, false, out)?,

@@ -13,7 +13,7 @@ use handfast_store::{Store, StoreError};
 use crate::event::Event;
 use crate::limits::RECENT_COMMITS_AWAITED_FOR;
 use crate::request::Request;
-use crate::state::local_branch;
+use crate::state::local_id;
 
 /// The windows of the sessions bound their number.
 #[derive(Debug, Clone, Default)]
@@ -33,6 +33,8 @@ pub(crate) struct Waiting {
 pub(crate) enum Commit {
     AtQueues(Xid),
     AtDatabase(GlobalId, ResourceName),
+    /// The number of sends that wait outside their queue (P210).
+    Waiting(u64),
 }
 
 impl WaitingRequests {
@@ -54,6 +56,7 @@ impl WaitingRequests {
         let is_pending = |commit: &Commit| {
             leading.is_some_and(|coordinator| match commit {
                 Commit::AtQueues(xid) => queues.is_prepared(xid) || queues.holds(xid),
+                Commit::Waiting(number) => queues.pending().contains(*number),
                 Commit::AtDatabase(id, name) => coordinator.is_committing_at(*id, name),
             })
         };
@@ -87,11 +90,15 @@ fn request_of(event: &Event) -> Option<(&Caller, &Request)> {
 
 /// A request that continues from a position needs no wait, because the peek that has found the position has waited.
 pub(crate) fn awaited_by(
-    event: &Event,
+    (now, event): (Timestamp, &Event),
     (queues, store): (&QueueState, &dyn Store),
     coordinator: &Coordinator,
 ) -> Result<Vec<Commit>, StoreError> {
-    let reported_in = |queue| changing(queues, queue, coordinator, |id| coordinator.is_reported(id));
+    let reported_in = |queue| {
+        let mut commits = changing(queues, queue, coordinator, |id| coordinator.is_reported(id));
+        commits.extend(last_waiting(queues, queue, now));
+        commits
+    };
     Ok(match request_of(event).map(|(_, request)| request) {
         Some(Request::Coordinator(
             Enlist { resource, .. } | EnlistAs { resource, .. } | EnlistEarly { resource, .. },
@@ -112,6 +119,13 @@ pub(crate) fn awaited_by(
         }
         _ => Vec::new(),
     })
+}
+
+/// The last sends that wait outside the queue, unless the first have waited so long that a failure must be the cause.
+fn last_waiting(queues: &QueueState, name: &QueueName, now: Timestamp) -> Option<Commit> {
+    let mut waiting = queues.pending().waiting_in(queues.queue_named(name)?.id);
+    let first = waiting.next().filter(|(_, since)| now.since(*since) < RECENT_COMMITS_AWAITED_FOR)?;
+    Some(Commit::Waiting(waiting.next_back().unwrap_or(first).0))
 }
 
 /// The commits that may be sending the message. Another consumer can read its id before the report has arrived, so
@@ -140,8 +154,4 @@ fn changing(
     let is_committing = |xid: &&Xid| local_id(xid).is_some_and(|id| coordinator.is_nearly_committed(id));
     let holding = queues.holding().filter(is_committing).filter(|xid| queues.holds_in(xid, queue));
     prepared.chain(holding).cloned().map(Commit::AtQueues).collect()
-}
-
-fn local_id(xid: &Xid) -> Option<GlobalId> {
-    GlobalId::try_from(xid).ok().filter(|id| local_branch(*id) == *xid)
 }

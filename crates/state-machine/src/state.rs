@@ -45,6 +45,11 @@ pub fn local_branch(id: GlobalId) -> Xid {
     id.branch(Bqual::new(&b"\0"[..]).expect("one byte is below the limit"))
 }
 
+/// Returns the transaction whose local branch this is.
+pub(crate) fn local_id(xid: &Xid) -> Option<GlobalId> {
+    GlobalId::try_from(xid).ok().filter(|id| local_branch(*id) == *xid)
+}
+
 /// A binary never applies entries from a feature level that it does not support (P31).
 fn check_level(level: u16) -> Result<(), Fatal> {
     if level > FEATURE_LEVEL { Err(Fatal::Newer { level }) } else { Ok(()) }
@@ -256,6 +261,10 @@ impl State {
                 Applied::Locks
             }
             Command::Outbox(command) => Applied::Outbox { has_effect: self.apply_outbox(overlay, *command) },
+            Command::Pending(command) => {
+                self.queue.apply_pending(overlay, now, command)?;
+                Applied::Pending
+            }
             Command::Audit(command) => {
                 let follows_effect = earlier.last().is_some_and(|applied| command.follows(applied, self.level()));
                 Applied::Audit(audit::log::apply(overlay, now, *command, follows_effect)?.map(Box::new))
@@ -466,6 +475,7 @@ impl State {
         coordinator: coordinator::Command,
     ) -> Result<Applied, StoreError> {
         if let Err(refused) = self.coordinator.check(overlay, &coordinator)? {
+            self.queue.forget_sender();
             return Ok(Applied::Together { queue: Err(queue::Refused::Conflict), coordinator: Err(refused) });
         }
         let id = transaction_of(&coordinator);

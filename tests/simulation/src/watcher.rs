@@ -171,6 +171,7 @@ fn steps(command: &Command, applied: &Applied, branches: &BTreeMap<GlobalId, Vec
             | Command::RepairClock { .. }
             | Command::KeepLocks(_)
             | Command::Outbox(_)
+            | Command::Pending(_)
             | Command::ForgetLocks { .. }
             | Command::Directory(_),
             _,
@@ -193,6 +194,7 @@ fn prepares(command: &Command) -> Option<&Xid> {
         | Command::RepairClock { .. }
         | Command::KeepLocks(_)
         | Command::Outbox(_)
+        | Command::Pending(_)
         | Command::ForgetLocks { .. }
         | Command::Directory(_) => None,
     }

@@ -11,6 +11,7 @@ mod foreign;
 mod more;
 mod order;
 mod parts;
+mod pending;
 mod remote;
 mod replay;
 mod stored;
@@ -27,6 +28,8 @@ use crate::Command;
 pub(crate) use actors::{decode_choice, decode_subscribers, encode_choice, encode_subscribers};
 pub(crate) use foreign::{decode_foreign, encode_foreign};
 pub(crate) use order::{KeyRecord, decode_held_keys, decode_key_record, encode_held_keys, encode_key_record};
+pub(crate) use pending::{decode_next_pending, decode_pending, encode_next_pending, encode_pending};
+pub use pending::{decode_pending_command, encode_pending_command};
 pub(crate) use remote::{
     StoredRefusal, decode_leadership, decode_outgoing, decode_refusal, decode_remote, decode_stream, encode_leadership,
     encode_outgoing, encode_refusal, encode_remote, encode_stream,
@@ -62,11 +65,16 @@ pub fn encode_command(command: &Command, into: &mut Vec<u8>) {
 /// Reads what [`encode_command`] wrote. Bodies are slices of `bytes`, not copies.
 pub fn decode_command(bytes: &Bytes) -> Result<Command, CommandUnreadable> {
     let record: Result<command::CommandRecord<'_>, Unreadable> = read(bytes);
-    let command = record.and_then(|record| record.into_command(bytes));
-    command.map_err(|unreadable| match unreadable {
-        Unreadable::Version { version, newest } => CommandUnreadable::Version { version, newest },
-        Unreadable::Malformed { cause } => CommandUnreadable::Malformed { cause },
-    })
+    Ok(record?.into_command(bytes)?)
+}
+
+impl From<Unreadable> for CommandUnreadable {
+    fn from(unreadable: Unreadable) -> CommandUnreadable {
+        match unreadable {
+            Unreadable::Version { version, newest } => CommandUnreadable::Version { version, newest },
+            Unreadable::Malformed { cause } => CommandUnreadable::Malformed { cause },
+        }
+    }
 }
 
 /// The version byte of every record that has only one format.

@@ -18,7 +18,7 @@ use super::waiting::WaitId;
 use crate::limits::INLINE_BODY_BYTES_MAX;
 use crate::state::EarlierSend;
 use crate::{
-    Blame, Body, BodyId, Load, Loads, MessageKey, Once, OutgoingMessage, QueueId, StageId, StoredMessage, Work,
+    Blame, Body, BodyId, Load, Loads, MessageKey, Once, OutgoingMessage, QueueId, Sender, StageId, StoredMessage, Work,
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -78,6 +78,8 @@ pub(super) struct LiveBranch {
     /// The branch's sends to the queues of remotes.
     pub outgoing_load: Loads,
     pub marks: ReplyMarks,
+    /// Who has sent first.
+    pub sender: Option<Sender>,
     /// The branch's sends with idempotency keys (Q50). The staging budget bounds them.
     pub idempotent_sends: BTreeMap<ProducerName, EarlierSend>,
     pub reserved_ids: Option<Box<ReservedIds>>,
@@ -144,6 +146,7 @@ impl LiveBranch {
             taken: Loads::default(),
             outgoing_load: Loads::default(),
             marks: ReplyMarks::default(),
+            sender: None,
             idempotent_sends: BTreeMap::new(),
             reserved_ids: None,
             sent_by_others: BTreeSet::new(),

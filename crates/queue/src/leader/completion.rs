@@ -128,6 +128,7 @@ impl Manager {
         blame: Option<&Blame>,
     ) -> Result<(), handfast_store::StoreError> {
         self.note_in_doubt(cx.state, Some(id));
+        self.senders.disconnected(id);
         let connection = self.connections.remove(id);
         for wait in connection.waits {
             // The other receives have a command in flight, which will consume their messages.

@@ -182,6 +182,10 @@ pub const SWEEP_LOCKED_MAX: usize = 1_024;
 /// The maximum number of messages in one `Return`.
 pub const RETURN_BATCH: usize = 256;
 
+/// The sends that may wait for earlier ones (P210). A send counts once for each of its queues, and once for each key.
+/// They are mirrored in memory: about 60 MB at this limit.
+pub const WAITING_LANES_MAX: usize = 200_000;
+
 /// The reports of stalled queues that are kept, so that their list fits into one response. The oldest report gives way.
 pub const STALLS_MAX: usize = 256;
 

@@ -95,6 +95,7 @@ mod schema_waits;
 mod search;
 mod selecting;
 mod send_digests;
+mod senders;
 mod sends;
 mod sizes;
 mod staging;
@@ -167,6 +168,7 @@ use ready::Ready;
 use removals::Removals;
 use returned::Returned;
 use schema_waits::SchemaWaits;
+use senders::Senders;
 use throttle::{Pacing, Turns};
 use timers::Timers;
 use waiting::Waiting;
@@ -180,6 +182,7 @@ pub struct Manager {
     /// The held branches of other coordinators, for operators (P201).
     held_since: BTreeMap<Xid, Timestamp>,
     connections: Connections,
+    senders: Senders,
     locks: Locks,
     ready: Ready,
     cursors: Cursors,
@@ -253,6 +256,7 @@ impl Manager {
             deferred: Deferred::default(),
             held_since: BTreeMap::new(),
             connections: Connections::default(),
+            senders: Senders::new(epoch),
             locks: Locks::default(),
             ready: Ready::new(sizes),
             cursors: Cursors::default(),

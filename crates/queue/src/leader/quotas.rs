@@ -111,13 +111,16 @@ impl Manager {
     }
 
     fn used(&self, cx: &StepContext<'_>, queue: QueueId) -> Load {
+        let waiting = cx.state.pending().waiting();
         let (stored, promised) = match cx.state.queue(queue) {
             Some(record) => {
                 let load = |record: &QueueRecord| Load { messages: record.messages, bytes: record.bytes };
                 let scheduled = cx.state.queue(queue.with(QueuePart::Later)).map(load).unwrap_or_default();
-                (load(record) + scheduled, cx.state.promised().of(queue))
+                (load(record) + scheduled, cx.state.promised().of(queue) + waiting.of(queue))
             }
-            None => (Load { messages: 0, bytes: cx.state.stored_bytes() }, cx.state.promised().total()),
+            None => {
+                (Load { messages: 0, bytes: cx.state.stored_bytes() }, cx.state.promised().total() + waiting.total())
+            }
         };
         stored + promised + self.capacity.accepted.of(queue)
     }

@@ -155,6 +155,11 @@ pub enum RequestRefused {
     #[error("open transactions and body uploads have reached the server's staging limit ({} records); commit some \
          and try again", limit / STAGED_RECORD_BYTES)]
     TooMuchStaged { limit: usize },
+    #[error(
+        "too many sends are held behind transactions that are in doubt, some of them for queue {name}; resolve those, \
+         and try again"
+    )]
+    TooManyHeld { name: QueueName },
     #[error("transaction {xid} exceeds the size limit of {limit} bytes; split it into smaller transactions")]
     TransactionTooLarge { xid: Xid, limit: usize },
     #[error(

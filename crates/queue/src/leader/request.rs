@@ -550,7 +550,7 @@ pub struct QueueView {
     pub full: bool,
     /// Locked by active branches.
     pub locked: u64,
-    /// Locked by prepared branches, or held behind a branch that has not yet acknowledged (P10).
+    /// Locked by prepared branches, or held behind a branch that has not yet acknowledged (P10) or ended (P210).
     pub in_doubt: u64,
     pub waiting_receives: u64,
     pub exclusive_reader: bool,

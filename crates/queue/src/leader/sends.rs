@@ -22,6 +22,7 @@ use super::limits::{
 use super::queues::{named, not_found};
 use super::replies::SendKind;
 use super::send_digests::{Digests, digests};
+use super::senders::validate_waiting;
 use super::{Deliver, Manager, NewBody, NewMessage, RequestRefused, Response, Space, bodies};
 use crate::boundaries::{keep_options_of, mark_boundaries};
 use crate::limits::{ACKNOWLEDGMENTS_LEVEL, INLINE_BODY_BYTES_MAX, MACHINES_LEVEL, ROUTED_BODIES_BYTES_MAX};
@@ -185,7 +186,10 @@ impl Manager {
     /// Records a refusal that explains a later rollback of the branch, because it passes (P131).
     pub(super) fn note_refusal(&mut self, xid: &Xid, refused: &RequestRefused) {
         use RequestRefused as R;
-        let is_busy = matches!(refused, R::TooMuchActive { .. } | R::QueueClosed { .. } | R::TimeAhead { .. });
+        let is_busy = matches!(
+            refused,
+            R::TooMuchActive { .. } | R::TooManyHeld { .. } | R::QueueClosed { .. } | R::TimeAhead { .. }
+        );
         if (is_busy || refused.is_full() || matches!(refused, R::NoSpace { .. } | R::NoSpaceForRemotes { .. }))
             && let Ok((_, branch)) = self.branches.active(xid)
         {
@@ -226,6 +230,7 @@ impl Manager {
         let ids = outgoing.messages.iter().map(|message| message.id).collect();
         let branch = self.branches.get_mut(id).expect("it was found active above");
         branch.consumer.was_refused = false;
+        branch.sender.get_or_insert_with(|| self.senders.of(caller.connection));
         branch.charge += bytes;
         branch.staged_charge += staged + outgoing.staged_charge;
         branch.outgoing_load = outgoing_load.unwrap_or_default();
@@ -473,6 +478,9 @@ impl Manager {
             Some(target) => target,
             None => self.strict_target(cx, origin, (name, record), message, capacity)?,
         };
+        if !origin.is_repeated {
+            validate_waiting(cx, target.queue)?;
+        }
         if !target.queue.is_outgoing() {
             return Ok(target);
         }

@@ -16,6 +16,7 @@ use super::limits::STALLS_MAX;
 use super::locks::Owner;
 use super::queues::receivable;
 use super::retries::Finding;
+use super::senders::find_long_wait;
 use super::{Manager, RequestRefused, Response};
 use crate::limits::CONSUMER_LIMITS_LEVEL;
 use crate::{Blame, Command, Done, MessageKey, QueueId, Refused};
@@ -59,7 +60,8 @@ impl Manager {
             return Ok(Some(Response::Stalls(Vec::from_iter(self.stall(cx, receivable(cx, name)?)?))));
         }
         let mut stalls = Vec::new();
-        for queue in self.stalls.keys().copied().chain(self.failing.queues()).collect::<BTreeSet<_>>() {
+        let waiting = cx.state.pending().waiting().iter().map(|(queue, _)| queue);
+        for queue in self.stalls.keys().copied().chain(self.failing.queues()).chain(waiting).collect::<BTreeSet<_>>() {
             stalls.extend(self.ongoing_stall(cx, queue)?);
         }
         stalls.truncate(STALLS_MAX);
@@ -164,11 +166,13 @@ impl Manager {
             reported => reported.map(|stall| stall.report.checkpoint).unwrap_or_default(),
         };
         let Some(record) = cx.state.queue(queue).filter(|record| record.deleting.is_none()) else { return Ok(None) };
-        Ok(self.find_stall(cx, queue)?.map(|Finding { message, error, since }| {
-            let report =
-                StallReport { queue: record.name.clone(), error, messages: Vec::from_iter(message), checkpoint };
-            Stall { report, since, reported_at: cx.now }
-        }))
+        Ok(self.find_stall(cx, queue)?.or_else(|| find_long_wait(cx, queue)).map(
+            |Finding { message, error, since }| {
+                let report =
+                    StallReport { queue: record.name.clone(), error, messages: Vec::from_iter(message), checkpoint };
+                Stall { report, since, reported_at: cx.now }
+            },
+        ))
     }
 
     /// The consumer's report without the messages that have left the queue.

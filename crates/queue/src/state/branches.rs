@@ -197,9 +197,6 @@ impl PreparedBranches {
 
     /// `keys` stay locked until their release (P10).
     pub(super) fn hold(&mut self, overlay: &mut Overlay<'_>, xid: &Xid, keys: &[MessageKey]) {
-        if keys.is_empty() {
-            return;
-        }
         let mut sorted = keys.to_vec();
         sorted.sort_unstable();
         self.add_held(xid, runs_of(&sorted));

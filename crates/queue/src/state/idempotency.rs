@@ -212,7 +212,7 @@ impl State {
         overlay: &mut Overlay<'_>,
         now: Timestamp,
         once: &Once,
-        sends: Vec<OutgoingMessage>,
+        mut sends: Vec<OutgoingMessage>,
     ) -> Result<Result<Done, Refused>, StoreError> {
         let (digest, replaces) = match self.validate_idempotent_send(overlay, once, &sends)? {
             Ok(IdempotentSend::First { digest, replaces }) => (digest, replaces),
@@ -222,7 +222,8 @@ impl State {
         let sent_at = sends.first().map_or(now, |send| send.sent_at);
         let first = FirstSend { sent_at, digest, ids: id_runs(&sends) };
         self.once.remember(overlay, &once.id, &first, replaces)?;
-        Ok(Ok(Done::Sent(self.place_sends(overlay, now, sends.into_iter())?)))
+        self.hold_back(overlay, now, None, &mut sends);
+        Ok(Ok(Done::Sent(self.place_sends(overlay, now, sends)?)))
     }
 
     /// Records the idempotency keys of a committing branch. If another send has taken a key since the leader compared,

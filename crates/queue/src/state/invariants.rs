@@ -16,7 +16,7 @@ use super::staging::parts_of;
 use super::{State, producers, records};
 use crate::codec::{self, KeyRecord};
 use crate::limits::{BODY_PART_BYTES, EMPTY_RANGES_MAX, PRODUCER_WINDOW, PRODUCERS_MAX, QUEUES_MAX, STAGE_PARTS_MAX};
-use crate::{Body, BodyId, MessageKey, QueueId, QueueKey, StageId, Status, StoredMessage, Work};
+use crate::{Body, BodyId, Load, Loads, MessageKey, QueueId, QueueKey, StageId, Status, StoredMessage, Work};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Invariant {
@@ -57,6 +57,9 @@ pub enum Invariant {
     Idempotency,
     /// I16: both queues of a subscription exist and are not being deleted.
     Subscriptions,
+    /// I17: the waiting sends are stored and counted, and their queues are open or temporary. The branch of a pending
+    /// send is prepared or held.
+    Pending,
     /// I12: the state in memory equals one that is opened from the store, and its cached messages and keys equal
     /// those in the store.
     Mirror,
@@ -80,8 +83,10 @@ struct Contents {
     times: BTreeSet<(Timestamp, MessageKey)>,
     places: BTreeSet<(MessageId, MessageKey)>,
     stages: BTreeMap<StageId, Vec<u32>>,
-    /// Work of stages and of prepared branches.
+    /// Work of stages and of prepared branches, and the waiting sends.
     work: Vec<Work>,
+    waiting: Loads,
+    waiting_numbers: BTreeSet<u64>,
     staged_bodies: BTreeMap<BodyId, u64>,
     references: BTreeMap<BodyId, u64>,
     /// Lengths of the parts, by their numbers.
@@ -116,6 +121,7 @@ impl State {
         hold(found == counted, Invariant::Groups, || format!("the groups count {counted:?}, and have {found:?}"))?;
         self.check_holders(&contents)?;
         self.check_stages(&contents)?;
+        self.check_pending(&contents)?;
         for id in self.subscriptions.ids() {
             let exists = [id.topic, id.queue].into_iter().all(|queue| self.queues.open_for_use(queue).is_some());
             hold(exists, Invariant::Subscriptions, || format!("{id:?} has outlived its queue"))?;
@@ -263,6 +269,25 @@ impl State {
         })
     }
 
+    fn check_pending(&self, contents: &Contents) -> Result<(), Violation> {
+        let broken = |holds, fact: &dyn Fn() -> String| hold(holds, Invariant::Pending, fact);
+        let counted = self.pending.waiting();
+        broken(*counted == contents.waiting, &|| format!("{counted:?} are counted, {:?} stored", contents.waiting))?;
+        let numbers = counted.iter().flat_map(|(queue, _)| self.pending.waiting_in(queue)).map(|(number, _)| number);
+        broken(contents.waiting_numbers == numbers.collect(), &|| {
+            format!("{:?} are stored", contents.waiting_numbers)
+        })?;
+        for (queue, _) in counted.iter().filter(|(queue, _)| !queue.is_temporary()) {
+            broken(self.queues.open_for_use(queue).is_some(), &|| format!("sends wait for {queue:?}, which is gone"))?;
+        }
+        for xid in self.pending.branches() {
+            broken(self.is_prepared(xid) || self.holds(xid), &|| {
+                format!("{xid} has ended, but its sends are pending")
+            })?;
+        }
+        Ok(())
+    }
+
     fn check_stages(&self, contents: &Contents) -> Result<(), Violation> {
         let broken = |holds, fact: &dyn Fn() -> String| hold(holds, Invariant::Stages, fact);
         for (stage, parts) in &contents.stages {
@@ -345,6 +370,12 @@ impl Contents {
                 self.stages.entry(*stage).or_default().push(*part);
                 self.work.push(codec::decode_work(&bytes).map_err(unreadable)?);
             }
+            Key::WaitingSends(number) => {
+                let work = codec::decode_work(&bytes).map_err(unreadable)?;
+                work.sends.iter().for_each(|send| self.waiting.add(send.queue, Load::of(send.size())));
+                self.waiting_numbers.insert(*number);
+                self.work.push(work);
+            }
             Key::StagedBody(body) => {
                 self.staged_bodies.insert(*body, codec::decode_staged_body(value).map_err(unreadable)?);
             }
@@ -383,6 +414,8 @@ impl Contents {
             | Key::Counters(_)
             | Key::Held(_)
             | Key::Foreign(_)
+            | Key::NextPending
+            | Key::Pending(_)
             | Key::Replays
             | Key::ReplayOrder(_)
             | Key::ReplayCounts(..)

@@ -39,6 +39,9 @@
 //! | State | 43 ReplayOrder | number u64 | message key | while a message of an ordered replay is in its queue (Q62) |
 //! | State | 44 ReplayCounts | gtrid 40 bytes, queue u32 | returned and consumed messages | until its slot is reused (Q63) |
 //! | State | 45 ReplaySlot | number u64, modulo `REPLAYED_KEPT` | gtrid, queue | until it is overwritten |
+//! | State | 48 NextPending | - | the next number of a pending send | permanent |
+//! | State | 48 Pending | number u64 | sender, lanes, branch, phase | until the sends are receivable or rolled back (P210) |
+//! | State | 49 WaitingSends | number u64 | work | while the sends wait outside their queues (P210) |
 //! | State | 50 Foreign | as Branch | user, an operator's decision | from prepare to phase two, or until forgotten (P104, P105) |
 //! | State | 2b ProducerResult | name with length byte, first sequence u64 | count, result | the window of its producer (P24) |
 //!
@@ -96,6 +99,9 @@ pub(crate) enum Key {
     ReplayOrder(u64),
     ReplayCounts(GlobalId, QueueId),
     ReplaySlot(u64),
+    NextPending,
+    Pending(u64),
+    WaitingSends(u64),
     Foreign(Xid),
 }
 
@@ -136,6 +142,8 @@ pub(crate) enum KeyKind {
     ReplayOrder = 0x43,
     ReplayCounts = 0x44,
     ReplaySlot = 0x45,
+    Pending = 0x48,
+    WaitingSends = 0x49,
     Foreign = 0x50,
 }
 
@@ -174,6 +182,8 @@ impl KeyKind {
         KeyKind::ReplayOrder,
         KeyKind::ReplayCounts,
         KeyKind::ReplaySlot,
+        KeyKind::Pending,
+        KeyKind::WaitingSends,
         KeyKind::Foreign,
     ];
 
@@ -198,6 +208,9 @@ impl Key {
             | Key::Branch(_)
             | Key::Held(_)
             | Key::Foreign(_)
+            | Key::NextPending
+            | Key::Pending(_)
+            | Key::WaitingSends(_)
             | Key::Stage(..)
             | Key::StagedBody(_)
             | Key::Producer(_)
@@ -259,6 +272,9 @@ impl Key {
             Key::Branch(xid) => put_xid(&mut bytes, KeyKind::Branch, xid),
             Key::Held(xid) => put_xid(&mut bytes, KeyKind::Held, xid),
             Key::Foreign(xid) => put_xid(&mut bytes, KeyKind::Foreign, xid),
+            Key::NextPending => bytes.put_u8(KeyKind::Pending as u8),
+            Key::Pending(number) => put(&mut bytes, KeyKind::Pending, &number.to_be_bytes()),
+            Key::WaitingSends(number) => put(&mut bytes, KeyKind::WaitingSends, &number.to_be_bytes()),
             Key::Stage(stage, part) => {
                 put(&mut bytes, KeyKind::Stage, &stage.0.to_be_bytes());
                 bytes.put_u32(*part);
@@ -345,6 +361,9 @@ fn decode_state(rest: &mut Rest<'_>) -> Option<Key> {
         KeyKind::Branch => Key::Branch(rest.xid()?),
         KeyKind::Held => Key::Held(rest.xid()?),
         KeyKind::Foreign => Key::Foreign(rest.xid()?),
+        KeyKind::Pending if rest.0.is_empty() => Key::NextPending,
+        KeyKind::Pending => Key::Pending(rest.u64()?),
+        KeyKind::WaitingSends => Key::WaitingSends(rest.u64()?),
         KeyKind::Stage => Key::Stage(StageId(rest.u64()?), rest.u32()?),
         KeyKind::StagedBody => Key::StagedBody(BodyId(rest.u64()?)),
         KeyKind::Producer => Key::Producer(producer_name(rest.take(rest.0.len())?)?),
@@ -537,6 +556,8 @@ mod tests {
             xids().prop_map(Key::Branch),
             xids().prop_map(Key::Held),
             xids().prop_map(Key::Foreign),
+            any::<Option<u64>>().prop_map(|number| number.map_or(Key::NextPending, Key::Pending)),
+            any::<u64>().prop_map(Key::WaitingSends),
             any::<(u64, u32)>().prop_map(|(stage, part)| Key::Stage(StageId(stage), part)),
             any::<u64>().prop_map(|body| Key::StagedBody(BodyId(body))),
             names().prop_map(Key::Producer),

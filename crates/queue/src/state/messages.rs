@@ -135,7 +135,7 @@ impl State {
         &mut self,
         overlay: &mut Overlay<'_>,
         now: Timestamp,
-        sends: impl ExactSizeIterator<Item = OutgoingMessage>,
+        sends: Vec<OutgoingMessage>,
     ) -> Result<Vec<MessageKey>, StoreError> {
         let mut places = Vec::with_capacity(sends.len());
         for send in sends {

@@ -26,6 +26,7 @@ mod invariants;
 mod journals;
 mod key_lists;
 mod keys;
+mod lanes;
 mod machines;
 mod masking;
 mod messages;
@@ -51,6 +52,7 @@ mod subscriptions;
 mod sweep;
 mod temporary;
 mod times;
+mod waiting_sends;
 mod work;
 
 use handfast_mutants::{Mutant, is};
@@ -68,6 +70,7 @@ pub use foreign::Forced;
 pub(crate) use foreign::ForeignRecord;
 pub use groups::DeadLetterGroup;
 pub use invariants::{Invariant, Violation};
+pub use lanes::PendingSends;
 pub(crate) use messages::expiry_of;
 pub use order::{KeyFront, Promoted};
 pub use outgoing::Departing;
@@ -104,6 +107,9 @@ pub struct State {
     queues: Queues,
     branches: PreparedBranches,
     foreign: ForeignRecords,
+    pending: PendingSends,
+    /// The sender of the next command, and whether it reports its commit (P213).
+    sender: Aside<Option<(crate::Sender, bool)>>,
     staging: Staging,
     producers: Producers,
     groups: Groups,
@@ -145,6 +151,8 @@ impl State {
             queues,
             branches,
             foreign: ForeignRecords::open(&overlay)?,
+            pending: PendingSends::open(&overlay)?,
+            sender: Aside::default(),
             staging,
             producers,
             groups,
@@ -209,7 +217,19 @@ impl State {
         if is(Mutant::AcknowledgesInTwo) {
             self.place_pending(overlay)?;
         }
+        let may_end_waits = !self.pending.is_empty()
+            && matches!(
+                command,
+                Command::CommitPrepared { .. }
+                    | Command::RollbackPrepared { .. }
+                    | Command::Release { .. }
+                    | Command::Foreign(_)
+            );
         let result = self.execute(overlay, now, UserId::ADMINISTRATOR, command);
+        self.forget_sender();
+        if may_end_waits {
+            self.place_ready(overlay, now)?;
+        }
         self.generate_requests(overlay, now);
         if self.generated.has_pending() {
             self.place_generated(overlay)?;
@@ -356,6 +376,7 @@ impl State {
         self.has_distributed.0 = false;
         self.queues.finish(overlay);
         self.generated.finish(overlay);
+        self.pending.finish(overlay);
         std::mem::take(&mut self.promoted)
     }
 
@@ -414,7 +435,10 @@ impl State {
         let of_parts = || self.queues.parts_of(queue).find_map(|part| self.branches.blocking_delete_of(part));
         match self.branches.blocking_delete_of(queue).or_else(of_parts) {
             Some(xid) => Err(Refused::QueueInDoubt { name: entry.record.name.clone(), xid: xid.clone() }),
-            None => Ok(()),
+            None => match self.pending.waiting().of(queue).messages {
+                0 => Ok(()),
+                messages => Err(Refused::SendsHeld { name: entry.record.name.clone(), messages }),
+            },
         }
     }
 

@@ -27,15 +27,18 @@ pub struct Promoted {
     /// Messages that apply has created or put into a journal.
     pub placed: Vec<MessageKey>,
     pub settled: Vec<Settled>,
+    /// Prepared branches for whose outcome sends have begun to wait (P210).
+    pub awaited: BTreeSet<handfast_protocol::Xid>,
 }
 
 impl Promoted {
     /// Adds the changes of later entries.
-    pub fn merge(&mut self, Promoted { mut first, has_retries, mut placed, mut settled }: Promoted) {
+    pub fn merge(&mut self, Promoted { mut first, has_retries, mut placed, mut settled, mut awaited }: Promoted) {
         self.first.append(&mut first);
         self.has_retries |= has_retries;
         self.placed.append(&mut placed);
         self.settled.append(&mut settled);
+        self.awaited.append(&mut awaited);
     }
 }
 

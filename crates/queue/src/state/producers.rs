@@ -191,7 +191,7 @@ impl State {
         overlay: &mut Overlay<'_>,
         now: Timestamp,
         producer: Option<&ProducerSequence>,
-        sends: Vec<OutgoingMessage>,
+        mut sends: Vec<OutgoingMessage>,
     ) -> Result<Result<Done, Refused>, StoreError> {
         let count = sends.len() as u64;
         match producer.map(|at| (at, self.producers.validate(at, count))) {
@@ -206,10 +206,11 @@ impl State {
         {
             self.producers.remember(overlay, now, at, &ProducerResult { count, mark: at.mark, result })?;
         }
-        Ok(match validated {
-            Ok(()) => Ok(Done::Sent(self.place_sends(overlay, now, sends.into_iter())?)),
-            Err(refused) => Err(refused),
-        })
+        if let Err(refused) = validated {
+            return Ok(Err(refused));
+        }
+        self.hold_back(overlay, now, None, &mut sends);
+        Ok(Ok(Done::Sent(self.place_sends(overlay, now, sends)?)))
     }
 
     /// Returns the original result of the sequences from `at`, even if they were batched differently then. If any of

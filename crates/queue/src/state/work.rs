@@ -148,7 +148,7 @@ impl State {
             journaled.extend(self.consume(overlay, now, (xid, hold), message)?);
         }
         let stage = work.stage;
-        let mut places = self.place_all(overlay, now, validated.staged, work, validated.discards_sends)?;
+        let mut places = self.place_all(overlay, now, (xid, hold), validated.staged, work, validated.discards_sends)?;
         // Journal entries are held with the sends, so that a receive is not visible before the transaction's database
         // row (Q14).
         places.extend(journaled);
@@ -176,6 +176,7 @@ impl State {
         let stage = work.stage;
         let mut all = validated.staged;
         all.push(work);
+        self.note_prepared(overlay, &xid, &all);
         self.branches.prepare(xid, PreparedBranch::new(now, stage, &all));
         Ok(Ok(Done::Prepared))
     }
@@ -216,7 +217,7 @@ impl State {
                 journaled.extend(self.consume(overlay, now, (xid, true), &message)?);
             }
         }
-        let mut places = self.place_all(overlay, now, staged, work, discards_sends)?;
+        let mut places = self.place_all(overlay, now, (xid, hold), staged, work, discards_sends)?;
         places.extend(journaled);
         self.settle_commit(overlay, xid, branch.stage, &places, hold);
         Ok(Ok(Done::Committed(places)))
@@ -241,6 +242,7 @@ impl State {
             return Ok(Err(Refused::UnknownXid { xid: xid.clone() }));
         };
         let work = self.take_branch_record(overlay, xid)?;
+        self.end_pending(overlay, xid);
         if is(Mutant::RemembersRollbacks) {
             self.deduplicate(overlay, now, &mut work.sends.clone())?;
         }
@@ -258,6 +260,9 @@ impl State {
         xid: &Xid,
     ) -> Result<Done, StoreError> {
         self.release_keys(overlay, xid)?;
+        if self.branches.get(xid).is_none() {
+            self.end_pending(overlay, xid);
+        }
         let keys = self.branches.release(overlay, xid);
         Ok(Done::Released(self.finish_pending_purges(overlay, now, keys)?))
     }
@@ -292,6 +297,7 @@ impl State {
         &mut self,
         overlay: &mut Overlay<'_>,
         now: Timestamp,
+        branch: (&Xid, bool),
         staged: Vec<Work>,
         work: Work,
         discards_sends: bool,
@@ -311,6 +317,7 @@ impl State {
         if is(Mutant::SendsBackwards) {
             sends.reverse();
         }
+        self.hold_back(overlay, now, Some(branch), &mut sends);
         self.outgoing.begin_bundles();
         let mut places = Vec::with_capacity(sends.len());
         for mut send in sends {
@@ -341,7 +348,8 @@ impl State {
         if let Some(stage) = stage {
             self.staging.forget_stage(overlay, stage);
         }
-        if hold {
+        // A branch whose sends all wait outside their queues needs its release too.
+        if hold && (!places.is_empty() || self.pending.has_branch(xid)) {
             self.branches.hold(overlay, xid, places);
         }
     }

@@ -2,10 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::net::IpAddr;
 use std::str::FromStr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use handfast_protocol::{ConnectionId, Timestamp, UserId};
+use handfast_queue::ClientId;
 use handfast_wire::Malformed;
 use tokio::sync::oneshot;
 
@@ -161,6 +163,15 @@ impl Registration {
         if let Some(entry) = entry.filter(|entry| !matches!(entry.info.transport, Transport::Http { .. })) {
             entry.info.client = printable(client);
         }
+    }
+
+    /// Identifies the session's client by its user, its host and its name, which has the process id (P211). Over HTTP
+    /// the name is the user agent. Any other session without a name is a client of its own.
+    pub fn client_id(&self, address: Option<IpAddr>) -> Option<ClientId> {
+        let SessionInfo { user, transport, client, .. } = self.registry.get(self.connection)?;
+        let host = address.map(|address| address.to_canonical().to_string()).unwrap_or_default();
+        let is_named = !client.is_empty() || matches!(transport, Transport::Http { .. });
+        is_named.then(|| ClientId::of(&format!("{} {host} {client}", user.0)))
     }
 }
 

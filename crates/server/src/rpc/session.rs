@@ -100,6 +100,7 @@ impl Sessions {
             kind,
             principal,
             token_has_ended: AtomicBool::new(false),
+            has_named_client: AtomicBool::new(false),
             responses: replies,
             window: Arc::clone(&window),
             negotiated: Arc::clone(&negotiated),
@@ -155,6 +156,7 @@ struct Reader {
     principal: Principal,
     /// A timer sets this, so that requests need not check the token.
     token_has_ended: AtomicBool,
+    has_named_client: AtomicBool,
     responses: mpsc::Sender<SessionResponse>,
     window: Arc<Semaphore>,
     negotiated: Arc<Negotiated>,
@@ -211,6 +213,14 @@ impl Reader {
         self.token_has_ended.load(Ordering::Relaxed) && !self.resources.stats.authenticator.is_valid(&self.principal)
     }
 
+    /// Tells the core thread whose session this is (P211).
+    async fn name_client(&self) {
+        self.has_named_client.store(true, Ordering::Relaxed);
+        if let Some(client) = self.registration.client_id(self.principal.address) {
+            self.core.event(Event::Connected { connection: self.connection, client }).await.ok();
+        }
+    }
+
     async fn lost(&self) {
         let connection = self.connection;
         let event = match &self.kind {
@@ -245,6 +255,10 @@ impl Reader {
                 // Waiting batches must not fill the window, or the commits behind them would not be read.
                 if self.window.available_permits() < SESSION_UNITS_MAX / 2 {
                     policy::shrink_batch(&mut req);
+                }
+                // The event waits with the requests, which those that need no standby must not do (P158).
+                if !self.has_named_client.load(Ordering::Relaxed) && !policy::needs_no_standby(&req) {
+                    Box::pin(self.name_client()).await;
                 }
                 let units = units(&req);
                 let Ok(permit) = self.window.acquire_many(units).await else { return false };

@@ -31,6 +31,8 @@ fn names(command: &Command) -> Vec<&'static str> {
         Command::KeepLocks(_) => vec!["keep-locks"],
         Command::ForgetLocks { .. } => vec!["forget-locks"],
         Command::Outbox(_) => vec!["outbox"],
+        Command::Pending(queue::PendingCommand::From { .. }) => Vec::new(),
+        Command::Pending(_) => vec!["pending-sends"],
         Command::Access(command) => vec![of_access(command)],
     }
 }

@@ -78,7 +78,7 @@ impl Leader {
                 out.push(Action::Response { request, response: Ok(Response::Attached(attached)) });
                 Ok(())
             }
-            (Continuation::AttachMachine, Applied::Attach(_)) => Ok(()),
+            (Continuation::AttachMachine, Applied::Attach(_)) | (Continuation::Pending, Applied::Pending) => Ok(()),
             (Continuation::Access { request }, Applied::Access(result)) => {
                 self.access_applied(context, request, result, out)
             }

@@ -58,6 +58,8 @@ pub(super) enum Continuation {
     ForgetLocks {
         id: GlobalId,
     },
+    /// Nobody waits for a command about pending sends.
+    Pending,
     /// A change of users or permissions, which the following [`Self::Configured`] concludes.
     Configuring,
     /// The last command of a `Configure` request, with its `own` continuation.

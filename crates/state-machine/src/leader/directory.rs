@@ -170,5 +170,6 @@ fn messages_for_machines(state: &State) -> u64 {
     let waits = |queue: &&QueueRecord| {
         queue.is_transit() || state.queue.outgoing(queue.id).is_some_and(|outgoing| is_machine(&outgoing.remote))
     };
-    state.queue.queues().filter(waits).map(|queue| queue.messages + state.queue.promised().of(queue.id).messages).sum()
+    let coming = |id| (state.queue.promised().of(id) + state.queue.pending().waiting().of(id)).messages;
+    state.queue.queues().filter(waits).map(|queue| queue.messages + coming(queue.id)).sum()
 }

@@ -104,6 +104,7 @@ impl Leader {
     ) -> Result<(), StoreError> {
         let Some(Probe { resource, mut rollbacks, mut later }) = self.probes.running.remove(&call) else {
             let has_failed = result.is_err();
+            self.note_called(context, call, &result, out);
             self.step_coordinator(context, coordinator::Event::Called { call, result }, out)?;
             if has_failed {
                 for id in self.coordinator.cut_off() {

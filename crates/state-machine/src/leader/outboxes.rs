@@ -119,6 +119,10 @@ impl Leader {
         state.loss_beyond_rows(name).map_or(Ok(resource), Err)
     }
 
+    pub(super) fn is_outbox_batch(&self, id: GlobalId) -> bool {
+        self.drains.values().any(|drain| drain.admitted == Some(id))
+    }
+
     /// Removes the header with a row's id from all messages that do not come from the drain.
     #[inline]
     pub(super) fn remove_row_headers(&self, caller: Caller, req: &mut Request) {

@@ -19,6 +19,7 @@ mod express;
 mod foreign;
 mod held_commits;
 mod issuers;
+mod later_sends;
 mod limits;
 mod marker;
 mod one_log;

@@ -142,6 +142,7 @@ fn queue_refusal_code(refused: &leader::RequestRefused) -> Code {
         | RequestRefused::AlreadyDeadLetter { .. } => Code::Invalid,
         RequestRefused::TooMuchActive { .. }
         | RequestRefused::TooMuchStaged { .. }
+        | RequestRefused::TooManyHeld { .. }
         | RequestRefused::TooManyWaiting { .. }
         | RequestRefused::TooManyWaits { .. }
         | RequestRefused::TooManyRemovals { .. }
@@ -166,7 +167,7 @@ fn queue_command_refusal_code(refused: &queue::Refused) -> Code {
         Refused::QueueGone { .. } | Refused::OriginGone { .. } => Code::QueueNotFound,
         Refused::DeadLetterQueue | Refused::OrderInUse { .. } => Code::Invalid,
         Refused::Topic(refused) => topics::refusal_code(refused),
-        Refused::QueueInDoubt { .. } => Code::InDoubt,
+        Refused::QueueInDoubt { .. } | Refused::SendsHeld { .. } => Code::InDoubt,
         Refused::Conflict | Refused::StageGone => Code::RolledBack,
         Refused::UnknownXid { .. } => Code::TransactionNotActive,
         Refused::DuplicateXid { .. } => Code::DuplicateXid,

@@ -62,7 +62,9 @@ impl Core {
             }
             Input::Request { .. }
             | Input::StopWaiting { .. }
-            | Input::Event(Event::Disconnected { .. } | Event::Interrupted { .. }) => &self.asked,
+            | Input::Event(Event::Connected { .. } | Event::Disconnected { .. } | Event::Interrupted { .. }) => {
+                &self.asked
+            }
             _ => &self.events,
         };
         channel.send(input).await.map_err(|_| Stopped)

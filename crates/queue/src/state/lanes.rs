@@ -1,0 +1,224 @@
+//! The mirror of the pending sends, which knows for whom each one waits (P210). They are numbered in the order in which
+//! they were first logged, and wait only for lower numbers in their lanes, so no wait is circular.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use handfast_mutants::{Mutant, is};
+use handfast_protocol::{Timestamp, Xid};
+use handfast_store::{Overlay, StoreError};
+
+use super::keys::{Key, KeyKind};
+use super::records;
+use crate::pending::{Lane, Pending, PendingPhase};
+use crate::{Loads, QueueId, Sender, codec};
+
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct PendingSends {
+    next: u64,
+    is_next_unwritten: bool,
+    all: BTreeMap<u64, Pending>,
+    by_xid: BTreeMap<Xid, u64>,
+    /// The lanes of the sends that are prepared or placed.
+    unfinished: BTreeSet<(Lane, u64)>,
+    /// The lanes of the waiting sends, their queues, and their load there.
+    waiting: BTreeSet<(Lane, u64)>,
+    queues: BTreeSet<(QueueId, u64)>,
+    loads: Loads,
+    /// Invariant: exactly the waiting sends that wait for nothing any more.
+    ready: BTreeSet<u64>,
+}
+
+fn numbers_in(index: &BTreeSet<(Lane, u64)>, lane: Lane, numbers: Range<u64>) -> impl Iterator<Item = u64> {
+    index.range((lane, numbers.start)..(lane, numbers.end)).map(|(_, number)| *number)
+}
+
+impl PendingSends {
+    pub(super) fn open(overlay: &Overlay<'_>) -> Result<PendingSends, StoreError> {
+        let mut sends = PendingSends::default();
+        for (key, value) in records::all(overlay, KeyKind::Pending)? {
+            let unreadable = |cause| records::unreadable(&key, &cause);
+            match key {
+                Key::Pending(number) => sends.index(number, codec::decode_pending(&value).map_err(unreadable)?),
+                _ => sends.next = codec::decode_next_pending(&value).map_err(unreadable)?,
+            }
+        }
+        Ok(sends)
+    }
+
+    pub(super) fn finish(&mut self, overlay: &mut Overlay<'_>) {
+        if std::mem::take(&mut self.is_next_unwritten) {
+            records::put(overlay, &Key::NextPending, codec::encode_next_pending(self.next));
+        }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.all.is_empty()
+    }
+
+    /// All pending sends have lower numbers, and no number is used twice.
+    pub fn next_number(&self) -> u64 {
+        self.next
+    }
+
+    /// The messages that wait outside each queue.
+    pub fn waiting(&self) -> &Loads {
+        &self.loads
+    }
+
+    /// The size of the waiting sends in memory: one for each of their lanes.
+    pub fn waiting_lanes(&self) -> usize {
+        self.waiting.len()
+    }
+
+    /// The numbers of the sends that wait outside the queue in ascending order, and since when they do.
+    pub fn waiting_in(&self, queue: QueueId) -> impl DoubleEndedIterator<Item = (u64, Timestamp)> {
+        self.queues.range((queue, 0)..=(queue, u64::MAX)).map(|(_, number)| match self.all[number].phase {
+            PendingPhase::Waiting { since, .. } => (*number, since),
+            _ => unreachable!("only waiting sends are listed by queue"),
+        })
+    }
+
+    pub fn contains(&self, number: u64) -> bool {
+        self.all.contains_key(&number)
+    }
+
+    /// Whether a [`PendingCommand::Pass`](crate::PendingCommand::Pass) would place messages.
+    pub fn has_ready(&self) -> bool {
+        !self.ready.is_empty()
+    }
+
+    /// Whether later sends of the branch's own session pass it (P213).
+    pub fn expects_report(&self, xid: &Xid) -> bool {
+        self.of_branch(xid).is_some_and(|(_, it)| matches!(it.phase, PendingPhase::Prepared { reports: true, .. }))
+    }
+
+    /// Returns `None` unless the branch is prepared, and has sends below `below` behind it that have not passed it.
+    /// Otherwise returns whether one of them is waiting.
+    pub fn has_waiting_behind(&self, xid: &Xid, below: u64) -> Option<bool> {
+        let (number, pending) = self.of_branch(xid)?;
+        let PendingPhase::Prepared { passed_below, .. } = pending.phase else { return None };
+        let behind = passed_below.max(number + 1).min(below)..below;
+        let has_any =
+            |index| pending.lanes.iter().any(|lane| numbers_in(index, *lane, behind.clone()).next().is_some());
+        if has_any(&self.waiting) { Some(true) } else { has_any(&self.unfinished).then_some(false) }
+    }
+
+    /// The branch at the start of the wait of these sends.
+    pub fn cause_of(&self, mut number: u64) -> Option<&Xid> {
+        loop {
+            let pending = self.all.get(&number)?;
+            if let Some(earlier) = self.awaited(number, pending.sender, &pending.lanes).next() {
+                return earlier.xid.as_ref();
+            }
+            match self.first_waiting(number, &pending.lanes) {
+                Some(earlier) => number = earlier,
+                None => return pending.xid.as_ref(),
+            }
+        }
+    }
+
+    pub(super) fn branches(&self) -> impl Iterator<Item = &Xid> {
+        self.by_xid.keys()
+    }
+
+    pub(super) fn has_branch(&self, xid: &Xid) -> bool {
+        self.by_xid.contains_key(xid)
+    }
+
+    fn of_branch(&self, xid: &Xid) -> Option<(u64, &Pending)> {
+        self.by_xid.get(xid).map(|number| (*number, &self.all[number]))
+    }
+
+    /// The prepared and the placed sends that those with this number wait for.
+    pub(super) fn awaited(&self, number: u64, sender: Sender, lanes: &[Lane]) -> impl Iterator<Item = &Pending> {
+        lanes.iter().flat_map(move |&lane| {
+            let earlier = numbers_in(&self.unfinished, lane, 0..number).map(|earlier| &self.all[&earlier]);
+            earlier.filter(move |earlier| match earlier.phase {
+                PendingPhase::Prepared { reports, passed_below } => {
+                    let is_unreported = reports && earlier.sender == sender && lane.id == sender.client.0;
+                    number >= passed_below && !is_unreported
+                }
+                PendingPhase::Placed | PendingPhase::Waiting { .. } => true,
+            })
+        })
+    }
+
+    fn first_waiting(&self, number: u64, lanes: &[Lane]) -> Option<u64> {
+        lanes.iter().find_map(|lane| numbers_in(&self.waiting, *lane, 0..number).next())
+    }
+
+    pub(super) fn must_wait(&self, number: u64, sender: Sender, lanes: &[Lane]) -> bool {
+        (self.first_waiting(number, lanes).is_some() || self.awaited(number, sender, lanes).next().is_some())
+            && !is(Mutant::OvertakesCommitted)
+    }
+
+    pub(super) fn first_ready(&self) -> Option<u64> {
+        self.ready.first().copied()
+    }
+
+    /// `number` is the next one, or that of sends which were just taken.
+    pub(super) fn put(&mut self, overlay: &mut Overlay<'_>, number: u64, pending: Pending) {
+        if number == self.next {
+            (self.next, self.is_next_unwritten) = (number + 1, true);
+        }
+        records::put(overlay, &Key::Pending(number), codec::encode_pending(&pending));
+        self.index(number, pending);
+    }
+
+    fn index(&mut self, number: u64, pending: Pending) {
+        let lanes = pending.lanes.iter().map(|lane| (*lane, number));
+        if let PendingPhase::Waiting { loads, .. } = &pending.phase {
+            self.waiting.extend(lanes);
+            for &(queue, load) in loads {
+                self.queues.insert((queue, number));
+                self.loads.add(queue, load);
+            }
+        } else {
+            self.unfinished.extend(lanes);
+        }
+        self.by_xid.extend(pending.xid.clone().map(|xid| (xid, number)));
+        let lanes = if self.waiting.is_empty() { Vec::new() } else { pending.lanes.clone() };
+        self.all.insert(number, pending);
+        self.find_ready(&lanes);
+    }
+
+    pub(super) fn take_branch(&mut self, overlay: &mut Overlay<'_>, xid: &Xid) -> Option<(u64, Pending)> {
+        let number = self.by_xid.remove(xid)?;
+        Some((number, self.take(overlay, number)))
+    }
+
+    /// The sends must have no branch in `by_xid`.
+    pub(super) fn take(&mut self, overlay: &mut Overlay<'_>, number: u64) -> Pending {
+        records::delete(overlay, &Key::Pending(number));
+        let pending = self.all.remove(&number).expect("the caller has found it");
+        let mut index = &mut self.unfinished;
+        if let PendingPhase::Waiting { loads, .. } = &pending.phase {
+            index = &mut self.waiting;
+            self.ready.remove(&number);
+            for &(queue, load) in loads {
+                self.queues.remove(&(queue, number));
+                self.loads.take(queue, load);
+            }
+        }
+        pending.lanes.iter().for_each(|lane| _ = index.remove(&(*lane, number)));
+        self.find_ready(&pending.lanes);
+        pending
+    }
+
+    /// Only the first waiting sends of a lane can be ready. The second ones may have been the first until now.
+    fn find_ready(&mut self, lanes: &[Lane]) {
+        if self.waiting.is_empty() {
+            return;
+        }
+        let fronts = lanes.iter().flat_map(|lane| numbers_in(&self.waiting, *lane, 0..u64::MAX).take(2));
+        for number in fronts.collect::<BTreeSet<u64>>() {
+            let Pending { sender, lanes, xid, .. } = &self.all[&number];
+            if xid.is_some() || self.must_wait(number, *sender, lanes) {
+                self.ready.remove(&number);
+            } else {
+                self.ready.insert(number);
+            }
+        }
+    }
+}
