@@ -570,8 +570,7 @@ impl Transaction {
     /// service, a dependent or another queue manager participates. With a server that is too old for keys, it also
     /// waits if this client has an exclusive reader open.
     ///
-    /// If the connection is lost before phase two completes, later sends may overtake this transaction. Await
-    /// [`PhaseTwo::outcome`] before the process exits.
+    /// Await [`PhaseTwo::outcome`] before the process exits.
     ///
     /// # Errors
     ///
