@@ -83,16 +83,18 @@ func TestASelectorLeavesOtherMessages(t *testing.T) {
 	s.wantMessages("orders", lamp)
 }
 
-func TestIdleConsumersShareOneReceive(t *testing.T) {
+func TestIdleConsumersShareTwoReceives(t *testing.T) {
 	s := newShop(t)
 	s.options.Concurrency = 100
-	var requests atomic.Int64
-	must(t, s.losing(func(*http.Request) bool {
-		requests.Add(1)
+	var receives atomic.Int64
+	must(t, s.losing(func(r *http.Request) bool {
+		if path.Base(r.URL.Path) == "receive" {
+			receives.Add(1)
+		}
 		return false
 	}).worker(swallow()).RunUntilEmpty(t.Context()))
-	if requests.Load() != 1 {
-		t.Errorf("the worker has made %d requests", requests.Load())
+	if receives.Load() != 2 {
+		t.Errorf("the worker has made %d receives", receives.Load())
 	}
 }
 

@@ -1372,7 +1372,7 @@ test("a rollback has its cause, and the text of an error about an encrypted mess
 });
 
 test("keys, members and truncated bodies are shown", async () => {
-  await using keyed = await hf.temporaryQueue({ order: "key" });
+  await using keyed = await hf.temporaryQueue();
   await hf.sendMany(keyed.name, [{ body: "first", key: "ann" }, { body: "second", key: "ann" }]);
   assert.deepEqual((await hf.keys(keyed.name)).map(({ key, messages }) => [String(key), messages]), [["ann", 2]]);
   const page = await hf.peek(keyed.name, { bodyBytes: 2 });

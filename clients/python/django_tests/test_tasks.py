@@ -193,6 +193,14 @@ def test_higher_priorities_run_first() -> None:
     assert sorted(results, key=lambda result: result.started_at) == results[::-1]
 
 
+def test_other_tasks_pass_one_that_waits_for_its_retry() -> None:
+    script[:] = [raising(RetryAfter(50))]
+    postponed, later = scripted.enqueue(), book.enqueue("later")
+    work(later)
+    postponed.refresh()
+    assert (later.status, postponed.is_finished) == ("SUCCESSFUL", False)
+
+
 @EACH_DATABASE
 @EITHER_WAY
 def test_a_failure_is_undone_and_retried_until_it_is_a_dead_letter(shop: Database, hf: handfast.Handfast) -> None:

@@ -16,7 +16,7 @@ from handfast import RetryAfter
 
 @pytest.mark.parametrize("is_wrapped", [False, True])
 def test_the_key_waits_and_nothing_is_counted(server: Handfast, either: handfast.Handfast, is_wrapped: bool) -> None:
-    queue, retry = new_queue(either, order="key", max_failures=1), RetryAfter(timedelta(hours=1))
+    queue, retry = new_queue(either, max_failures=1), RetryAfter(timedelta(hours=1))
     either.send_many(queue, ["first", "second", "third"], key="a")
     with pytest.raises((RetryAfter, RuntimeError)), either.transaction() as tx:
         tx.receive_many(queue, 2)

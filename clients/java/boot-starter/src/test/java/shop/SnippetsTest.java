@@ -18,7 +18,6 @@ import java.sql.SQLException;
 import java.sql.Statement;
 import java.time.Duration;
 import java.util.List;
-import java.util.Map;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.RegisterExtension;
@@ -69,7 +68,6 @@ class SnippetsTest extends WithPostgres {
 
     @Test
     void sendKey() {
-        hf.setQueue("orders", Map.of("order", "key"));
         // docs:begin send-key
         hf.send("orders", Message.text("two lamps").withKey("customer-7"));
         // docs:end

@@ -152,8 +152,8 @@ class ResourceAdapterTest extends ServerFixture {
     }
 
     @Test
-    void aMessageThatWaitsForItsRetryIsPassed() throws Exception {
-        queue = newQueue(Map.of("retry", "1h"));
+    void aJobThatWaitsForItsRetryIsPassed() throws Exception {
+        queue = newQueue(Map.of("retry", "1h", "order", "key"));
         failures.addAll(List.of(new IllegalStateException("retried at once"), new IllegalStateException("delayed")));
         send(queue, "bad");
         activate(queue.getQueueName(), true);

@@ -63,13 +63,16 @@ class SelectionTest extends ServerFixture {
     }
 
     @Test
-    void aKeyedQueueTakesItsKeyFromAConsumerAndAnySelectorFromABrowser() throws JMSException {
-        Queue keyed = newQueue(Map.of("order", "key"));
+    void aSelectorTestsKeysAndIsRefusedOnlyInStrictOrder() throws JMSException {
+        Queue keyed = newQueue(Map.of());
+        Queue strict = newQueue(Map.of("order", "strict"));
         client.send(keyed.getQueueName(), handfast.Message.text("a").withKey("ann"));
         client.send(keyed.getQueueName(), handfast.Message.text("b").withKey("bob"));
         assertEquals(List.of("a"), browse(keyed, "JMSXGroupID LIKE 'a%'"));
-        assertThrows(InvalidSelectorException.class, () -> session.createConsumer(keyed, "JMSXGroupID LIKE 'a%'"));
+        assertEquals(List.of(), browse(strict, "JMSXGroupID LIKE 'a%'"));
+        assertThrows(InvalidSelectorException.class, () -> session.createConsumer(strict, "JMSXGroupID LIKE 'a%'"));
         assertDelivery("b", 1, session.createConsumer(keyed, "JMSXGroupID = 'bob'").receive(WAIT));
+        assertDelivery("a", 1, session.createConsumer(keyed, "JMSXGroupID LIKE 'a%'").receive(WAIT));
     }
 
     @Test
