@@ -357,8 +357,22 @@ mutants! {
     PassesNoOutage = "passes-no-outage",
     /// Such a message lets others pass in strict order too (P132).
     PassesInStrictOrder = "passes-in-strict-order",
-    /// A message lets others pass although its database may be restarting (Q34).
+    /// A receive passes a message that is locked because its database cannot be reached (Q34).
     PassesInRestart = "passes-in-restart",
+    /// Keys have no effect in a queue with the default order (Q70).
+    IgnoresKeysByDefault = "ignores-keys-by-default",
+    /// The messages of a key are ranked by their sequences, although each priority has its own (Q70).
+    RanksByPriority = "ranks-by-priority",
+    /// A topic or an outgoing queue passes the messages of a key on by priority (Q70).
+    ForwardsKeyByPriority = "forwards-key-by-priority",
+    /// A receive takes a message of a key that another transaction holds through a later one (Q16).
+    IgnoresKeyLocks = "ignores-key-locks",
+    /// A dead letter returns to the end of its queue (Q72).
+    ReturnsLetterLast = "returns-letter-last",
+    /// A message that holds up others becomes a dead letter although one has since the last commit (Q73).
+    UnblocksAgain = "unblocks-again",
+    /// Every receive waits for a failed message, instead of one (Q31).
+    AllAwaitFailed = "all-await-failed",
     /// A postponed message leaves its position although its queue promises an order (Q38).
     PassesPostponed = "passes-postponed",
     /// The messages of a queue in strict order have no common key (Q33).

@@ -45,8 +45,8 @@ pub enum Command {
     },
     /// Removes messages whose time-to-be-received has expired. They are dead-lettered, or discarded if the sender
     /// requested that. Messages that no longer exist, are locked by a prepared branch or have not expired yet are
-    /// skipped. The leader never lists a message that an active branch has locked (P17). In a keyed queue, the command
-    /// also ends the retry delays that have elapsed. A message whose time to reach the queue has expired takes its
+    /// skipped. The leader never lists a message that an active branch has locked (P17). The command also ends
+    /// the elapsed retry delays of messages with keys. A message whose time to reach the queue has expired takes its
     /// whole bundle with it (P85). -> [`Done::Removed`]
     Expire { messages: Vec<MessageKey> },
 
@@ -98,6 +98,11 @@ pub enum Command {
     /// Ends the retry delays of unlocked messages, and moves those in `+later` to the end of their queue (Q38). ->
     /// [`Done::Committed`] with the keys that these messages have now
     EndDelays { messages: Vec<MessageKey> },
+    /// Adds the next messages from below level 33 to their keys (Q71). -> [`Done::Set`]
+    IndexKeys { queue: QueueId },
+    /// Dead-letters a message that holds up others, unless that has happened since its queue's last commit (Q73). ->
+    /// [`Done::Removed`]
+    Unblock { message: MessageKey, error: String },
     /// Removes all producers and idempotency keys, in the reset of a test server. -> [`Done::Set`]
     ForgetSenders,
     /// An idempotent send (Q20). -> [`Done::Sent`], or [`Done::Repeated`] if the same messages were already sent with
@@ -273,8 +278,8 @@ pub enum Refused {
     #[error("messages for queue {name} ({messages}) are held behind a transaction that is in doubt; resolve it first")]
     SendsHeld { name: QueueName, messages: u64 },
     #[error(
-        "the order of queue {name} can change only while it is empty and no transaction is in doubt there; wait until \
-         its messages are received, or create a new queue and move them: handfast queue move {name} NEW"
+        "queue {name} can take this order only while it is empty and no transaction is in doubt there; wait until its \
+         messages are received, or create a new queue and move them: handfast queue move {name} NEW"
     )]
     OrderInUse { name: QueueName },
     /// A received message is gone or locked by another branch, or a queue that was sent to is gone (P17).

@@ -30,8 +30,8 @@ pub use command::{Blame, Body, Command, Done, ForeignCommand, Moved, Once, Outgo
 pub use handfast_protocol::SettingsInForce;
 pub use ids::{BodyId, GroupId, MessageKey, QueueId, StageId};
 pub use load::{Load, Loads};
-pub use order_key::{KeyHash, QueueKey};
+pub use order_key::{KeyHash, QueueKey, Turn};
 pub use pending::{ClientId, PendingCommand, Sender};
 pub use protection::{SignatureCheck, Unprotected};
-pub use record::{Actor, Grouping, MarkedQueue, More, QueueRecord, Status, StoredMessage};
+pub use record::{Actor, Grouping, MarkedQueue, More, OldPosition, QueueRecord, Status, StoredMessage};
 pub use tally::Tally;

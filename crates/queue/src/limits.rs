@@ -45,6 +45,9 @@ pub const CACHED_FOLLOWERS_MAX: usize = 16;
 pub const SWEEP_MESSAGES_MAX: u32 = 1_000;
 pub const SWEEP_BYTES_MAX: u64 = 4 << 20;
 
+/// The most messages that one step adds to their keys after an upgrade (Q71).
+pub const INDEXED_MESSAGES_MAX: usize = 4_096;
+
 /// Messages that a sweep reads at a time: 4 MiB with the largest inline bodies.
 pub const SWEEP_CHUNK: usize = 64;
 

@@ -15,7 +15,7 @@ use crate::command::RemovalFate;
 use crate::remote::{Departure, LetterRoute, ReturnedLetter};
 use crate::replay::ReplayMark;
 use crate::topic::{Copied, RequestMark};
-use crate::{Body, Once, OutgoingMessage, QueueId};
+use crate::{Body, MessageKey, Once, OutgoingMessage, QueueId};
 
 /// The response queue on which a requester's permission was checked (Q29).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -67,7 +67,7 @@ impl QueueRecord {
         self.settings.topic && self.id.part().is_none()
     }
 
-    /// The order in force. A part is never keyed, although it has its queue's settings during a delete.
+    /// The order in force. A part has the default, although it has its queue's settings during a delete.
     pub(crate) fn order(&self) -> Order {
         if self.id.part().is_none() { self.settings.order } else { Order::Queue }
     }
@@ -107,8 +107,12 @@ pub struct More {
     /// The grouping rules of a dead letter. They are fixed when the message is dead-lettered, so an upgrade never moves
     /// it to another group.
     pub grouping: Grouping,
-    /// The key that the sender gave. It stays with the message in every queue, and orders it in a keyed one.
+    /// The key that the sender gave. It stays with the message in every queue.
     pub order_key: Option<String>,
+    /// The rank of a message with a key in its present queue, unless that is its sequence. See [`crate::Turn`].
+    pub rank: Option<u64>,
+    /// The position to which a dead letter returns (Q72).
+    pub left: Option<Box<OldPosition>>,
     /// The queue that the message was sent to, if it is placed elsewhere: a temporary queue of a remote, or the response
     /// queue of an undeliverable reply.
     pub addressee: Option<QueueName>,
@@ -142,6 +146,12 @@ pub struct More {
     /// The queue to which a replay that discards sends has moved the message (Q61). It has no effect in other queues.
     pub discards_sends_in: Option<QueueId>,
     pub replayed: Option<Box<ReplayMark>>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct OldPosition {
+    pub place: MessageKey,
+    pub rank: u64,
 }
 
 /// The user whose permissions a message has at another machine (S26).
@@ -203,7 +213,7 @@ impl StoredMessage {
     pub(crate) fn reset_as_new(&mut self, now: Timestamp) {
         self.change_more(|more| {
             (more.deliver_at, more.retry_at, more.received_at, more.transaction) = (None, None, None, None);
-            more.grouping = Grouping::Numbers;
+            (more.grouping, more.left) = (Grouping::Numbers, None);
             more.copied.iter_mut().for_each(|copied| copied.passed = 0);
         });
         self.properties.time_to_be_received = None;

@@ -381,7 +381,7 @@ impl State {
             coordinator::state::State::record_epoch(overlay, identity.epoch, before_first_id(leadership));
         }
         self.identity = Some(identity);
-        self.queue.set_level(identity.level);
+        self.queue.raise_level(identity.level);
         self.coordinator.set_level(identity.level);
         self.queue.set_manager(identity.manager_id);
         self.queue.skip_generated_ids(leadership);

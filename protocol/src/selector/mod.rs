@@ -85,7 +85,7 @@ impl Selector {
     pub fn key(&self, order: Order) -> Option<Bytes> {
         match (self.0.root.as_equality()?, order) {
             ((Name::CorrelationId, id), Order::Correlation) => Some(jms::native_correlation_id(id).into()),
-            ((Name::GroupId, group), Order::Key) => Some(Bytes::copy_from_slice(group.as_bytes())),
+            ((Name::GroupId, group), Order::Queue | Order::Key) => Some(Bytes::copy_from_slice(group.as_bytes())),
             _ => None,
         }
     }

@@ -155,10 +155,11 @@ settings! {
     /// highest sum are forwarded first.
     14 base_priority "base-priority": Rank = 0,
         "Forwarding priority of a remote queue, from -32768 to 32767; higher values are forwarded first";
-    /// Which messages are received one after the other. It can change only while the queue is empty.
+    /// Which messages are received one after the other. A queue with messages can change only between
+    /// [`Order::Queue`] and [`Order::Key`].
     15 order "order": Ordering = Order::Queue,
-        "Scope of message order: queue, strict (one transaction at a time), key (one at a time for each key) or \
-         correlation (the correlation id is the key)";
+        "Scope of message order: queue (keys, and a lone consumer), key (only keys, for job queues), strict (one \
+         transaction at a time) or correlation (the correlation id is the key)";
     /// Whether the queue is a topic, whose messages are copied to its subscribers. It is fixed when the queue is created.
     16 topic "topic": Flag = false,
         "Make the queue a topic, which copies each message to its subscribers; only when it is created";
@@ -193,7 +194,7 @@ settings! {
     /// How long a message that no other may pass can fail with an apparent outage before it is dead-lettered. It
     /// happens at most once in that time, and never in an outage that the server sees.
     40 max_blocked "max-blocked": Span = None,
-        "Dead-letter a message that has blocked an ordered queue for this long with an apparent outage, or off";
+        "Dead-letter a message that has held up others for this long with an apparent outage, or off";
     /// The most messages that the queue delivers in any second, minute or hour, to all consumers together.
     41 max_rate "max-rate": Rate = None,
         "Maximum rate of deliveries to all consumers together, such as 10/s, 100/m or 500/h";

@@ -4,12 +4,13 @@
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 #[non_exhaustive]
 pub enum Order {
-    /// Messages are delivered by priority, and then in commit order. Keys are stored but have no effect.
+    /// Like [`Order::Key`], and a lone consumer also waits for a failed message without a key.
     #[default]
     Queue,
-    /// Only one transaction at a time holds messages of a key, in commit order. Priority has no effect.
+    /// Only one transaction at a time holds messages of a key, in commit order. Priorities apply between keys. A failed
+    /// message holds up only its key.
     Key,
-    /// Like [`Order::Key`], with the correlation id as the key.
+    /// Like [`Order::Key`], with the correlation id as the key of a message that has one.
     Correlation,
     /// Like [`Order::Key`], with one key for all messages: no message passes another, whatever its consumers do.
     Strict,

@@ -12,6 +12,7 @@
 //! - [`chains`]: workers that receive and delegate ahead.
 //! - [`groups`]: reserved message ids, and bad messages in batches.
 //! - [`outages`]: the failure policy, over hours of outages and bad messages.
+//! - [`default_order`]: keys, failed messages and dead letters in a queue with default settings.
 //! - [`selectors`]: receives that search their queue.
 //! - [`consumer_limits`]: `max-rate` and `max-active`, with every kind of receive.
 //! - [`throughput`]: simulated crash recoveries per second.
@@ -31,6 +32,7 @@ mod client;
 pub mod clocks;
 pub mod consumer_limits;
 mod database;
+pub mod default_order;
 pub mod delivery;
 pub mod exhaustive;
 pub mod features;

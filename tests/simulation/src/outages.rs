@@ -26,11 +26,12 @@ const MESSAGES: u8 = 12;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Order {
+    /// The consumer passes failed messages, as in a job queue.
     Any,
     Exclusive,
-    /// The consumer receives with `in_order`.
+    /// The defaults, without keys.
     Receives,
-    /// Even and odd messages have a key each.
+    /// The defaults. Even and odd messages have a key each.
     Keys,
     Strict,
 }
@@ -38,17 +39,17 @@ pub enum Order {
 pub const ORDERS: [Order; 5] = [Order::Any, Order::Exclusive, Order::Receives, Order::Keys, Order::Strict];
 
 /// A server with the queue `orders` and the database `shop`. The body of a message is its number.
-struct World {
-    server: Member,
-    now: Timestamp,
+pub(crate) struct World {
+    pub server: Member,
+    pub now: Timestamp,
     order: Order,
     is_down: bool,
     checked_at: Timestamp,
     sent: u8,
-    committed: Vec<u8>,
+    pub committed: Vec<u8>,
 }
 
-fn orders() -> QueueName {
+pub(crate) fn orders() -> QueueName {
     QueueName::new("orders").expect("it is a name")
 }
 
@@ -81,13 +82,13 @@ fn outage_or_missing_column(seed: u64) -> Blame {
 }
 
 impl World {
-    fn new(order: Order, settings: &[(&str, &str)], messages: u8) -> World {
+    pub fn new(order: Order, settings: &[(&str, &str)], messages: u8) -> World {
         let now = Timestamp(1_000);
         let server = Member::new(1, now);
         let mut world =
             World { server, now, order, is_down: false, checked_at: now, sent: messages, committed: Vec::new() };
         let keyed = match order {
-            Order::Keys => Some(("order", "key")),
+            Order::Keys => Some(("order", "queue")),
             Order::Strict => Some(("order", "strict")),
             Order::Any | Order::Exclusive | Order::Receives => None,
         };
@@ -109,7 +110,7 @@ impl World {
     }
 
     /// Commits the log and answers the calls, except those about old marker rows, on which nothing here depends.
-    fn settle(&mut self) {
+    pub fn settle(&mut self) {
         while self.server.commit(self.now) || !self.server.for_resources.is_empty() {
             for action in std::mem::take(&mut self.server.for_resources) {
                 let (call, response) = match action {
@@ -130,7 +131,7 @@ impl World {
     }
 
     /// Lets time pass. What the timers propose is not committed yet.
-    fn tick(&mut self, time: Duration) {
+    pub fn tick(&mut self, time: Duration) {
         self.now = self.now.after(time);
         if self.now.since(self.checked_at) >= HEALTH_CHECK_EVERY {
             self.checked_at = self.now;
@@ -140,7 +141,7 @@ impl World {
     }
 
     /// Returns `None` for a refusal.
-    fn call(&mut self, request: Request) -> Option<Response> {
+    pub fn call(&mut self, request: Request) -> Option<Response> {
         let request = self.server.send_request(self.now, CONSUMER, request);
         self.settle();
         let answer = self.server.answer(request).or_else(|| {
@@ -152,16 +153,15 @@ impl World {
         answer.expect("nothing is left to wait for").ok()
     }
 
-    fn receive(&mut self) -> Option<(GlobalId, u8)> {
+    pub fn receive(&mut self) -> Option<(GlobalId, u8)> {
         if self.order == Order::Exclusive {
             self.call(Request::Queue(leader::Request::OpenExclusive { queue: orders(), wait: Duration::ZERO }));
         }
-        let in_order = self.order == Order::Receives;
         match self.call(Request::BeginReceive {
             timeout: TIMEOUT,
             queue: orders(),
             wait: Duration::ZERO,
-            passes_failed: !in_order,
+            passes_failed: self.order == Order::Any,
             hold: false,
         })? {
             Response::Begun { id, received, .. } => Some((id, received.message.body[0])),
@@ -170,7 +170,7 @@ impl World {
     }
 
     /// Works at the database, and commits unless there is a blame. With `is_late`, the failure follows the delegation.
-    fn finish(&mut self, (id, number): (GlobalId, u8), blame: Option<Blame>, is_late: bool) {
+    pub fn finish(&mut self, (id, number): (GlobalId, u8), blame: Option<Blame>, is_late: bool) {
         self.call(Request::Coordinator(coordinator::Request::Enlist { id, resource: shop().name }));
         let commit = Request::Coordinator(coordinator::Request::Commit { id, votes: Default::default() });
         let may_commit = (blame.is_none() || is_late)
@@ -184,7 +184,7 @@ impl World {
     }
 
     /// Runs one consumer for a time, or until the queue is empty. It pauses after each failure.
-    fn consume(&mut self, time: Duration, seed: u64, mut work: impl FnMut(u8) -> Option<Blame>) {
+    pub fn consume(&mut self, time: Duration, seed: u64, mut work: impl FnMut(u8) -> Option<Blame>) {
         let (end, pause) = (self.now.after(time), Duration::from_secs(1 + seed * 7 % 9).max(time / 50));
         while self.now < end && self.waiting() > 0 {
             let before = self.committed.len();
@@ -203,7 +203,7 @@ impl World {
     }
 
     /// Checks the end: exactly the messages `dead` are dead letters, and the others are committed in the promised order.
-    fn judge(&mut self, dead: &[u8]) -> Result<(), Violation> {
+    pub fn judge(&mut self, dead: &[u8]) -> Result<(), Violation> {
         let (letters, committed) = (self.server.messages("dead-letter"), &self.committed);
         require(letters.len() <= dead.len(), "A9", || format!("{} dead letters", letters.len()))?;
         let is_done =
@@ -220,7 +220,7 @@ impl World {
         require(self.order == Order::Any || (0..keys).all(is_sorted), "A8", || format!("{:?}", self.committed))
     }
 
-    fn stalls(&mut self) -> Vec<leader::Stall> {
+    pub fn stalls(&mut self) -> Vec<leader::Stall> {
         match self.call(Request::Queue(leader::Request::ListStalls { queue: None })) {
             Some(Response::Queue(leader::Response::Stalls(stalls))) => stalls,
             other => panic!("{other:?}"),
@@ -254,7 +254,6 @@ pub fn restart(order: Order, seed: u64) -> Result<(), Violation> {
         }
     }
     world.consume(Duration::from_mins(1), seed, |_| None);
-    require(world.committed.is_sorted(), "A8", || format!("{:?}", world.committed))?;
     world.judge(&[])
 }
 
@@ -266,7 +265,6 @@ pub fn long_restart(order: Order, seed: u64) -> Result<(), Violation> {
     world.consume(Duration::from_mins(30), seed, |_| Some(blame.clone()));
     world.is_down = false;
     world.consume(Duration::from_mins(5), seed, |_| None);
-    require(world.committed.is_sorted(), "A8", || format!("{:?}", world.committed))?;
     world.judge(&[])
 }
 
@@ -285,7 +283,6 @@ pub fn restart_in_commit(order: Order, seed: u64) -> Result<(), Violation> {
     }
     world.is_down = false;
     world.consume(Duration::from_mins(1), seed, |_| None);
-    require(order == Order::Keys || world.committed.is_sorted(), "A8", || format!("{:?}", world.committed))?;
     world.judge(&[])
 }
 
@@ -321,7 +318,8 @@ pub fn postponements(order: Order, seed: u64) -> Result<(), Violation> {
         require(!is_passed, "A8", || format!("{:?}", world.committed))?;
         require(deliveries == 1, "A61", || format!("{deliveries} deliveries in round {round}"))?;
     }
-    require(world.stalls().is_empty(), "A61", || "the queue is reported".to_owned())?;
+    let stalls = world.stalls();
+    require(stalls.is_empty() == (order == Order::Any), "A61", || format!("the stalls are {stalls:?}"))?;
     world.call(Request::Queue(leader::Request::RetryNow { queue: orders() }));
     world.consume(Duration::from_millis(1), seed, |_| None);
     world.judge(&[])

@@ -227,6 +227,8 @@ fn of_queue(command: &queue::Command) -> Option<(String, Stage)> {
         | queue::Command::Replay(_)
         | queue::Command::EndDelays { .. }
         | queue::Command::SetAside { .. }
+        | queue::Command::IndexKeys { .. }
+        | queue::Command::Unblock { .. }
         | queue::Command::SendOnce { .. }
         | queue::Command::By { .. }
         | queue::Command::Foreign(_)

@@ -275,7 +275,7 @@ fn stored() -> Vec<(&'static str, Bytes)> {
         ("meta", encode_meta(300)),
         ("queue", encode_queue(&queue())),
         ("queue that was set", encode_queue(&set_queue())),
-        ("counters", encode_counters(&counters())),
+        ("counters", encode_counters(&counters(), None)),
         ("status", encode_status(&status())),
         ("message", encode_message(&message(None))),
         ("dead letter", encode_message(&message(Some(dead_letter())))),
@@ -436,7 +436,14 @@ fn every_stored_record_round_trips() {
     for record in [queue(), set_queue(), modified] {
         assert_eq!(decode_queue(record.id, &encode_queue(&record)), Ok(record));
     }
-    assert_eq!(decode_counters(&encode_counters(&counters())), Ok(counters()));
+    assert_eq!(decode_counters(&encode_counters(&counters(), None)), Ok((counters(), None)));
+    let mut marks =
+        OrderMarks { unindexed: Some([(1, 2); 8]), next_front: [3; 8], is_unblocked: true, ..OrderMarks::default() };
+    marks.listed_from[0] = Some(4);
+    let plain = encode_counters(&counters(), None);
+    let stored = [&[2][..], &plain[1..], &[1, 4], &[0; 7], &[1], &[1, 2].repeat(8), &[3; 8], &[1]].concat();
+    assert_eq!(encode_counters(&counters(), Some(&marks)), stored);
+    assert_eq!(decode_counters(&stored), Ok((counters(), Some(Box::new(marks)))));
     assert_eq!(decode_status(&encode_status(&status())), Ok(status()));
     for message in [message(None), message(Some(dead_letter()))] {
         assert_eq!(decode_message(&encode_message(&message)), Ok(message));

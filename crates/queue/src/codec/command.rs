@@ -148,6 +148,13 @@ pub(super) enum CommandRecord<'a> {
         ids: Vec<IdRecord>,
     },
     Replay(#[serde(borrow)] ReplayRecord<'a>),
+    IndexKeys {
+        queue: u32,
+    },
+    Unblock {
+        message: KeyRecord,
+        error: &'a str,
+    },
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -260,6 +267,8 @@ impl<'a> From<&'a Command> for CommandRecord<'a> {
             Command::Due { messages } => R::Due { messages: key_records(messages) },
             Command::EndDelays { messages } => R::EndDelays { messages: key_records(messages) },
             Command::ForgetSenders => R::ForgetSenders,
+            Command::IndexKeys { queue } => R::IndexKeys { queue: queue.0 },
+            Command::Unblock { message, error } => R::Unblock { message: message.into(), error },
             Command::SetAside { messages } => R::SetAside { messages: key_records(messages) },
             Command::SendOnce { once: Once { id, digest }, sends } => {
                 R::SendOnce { id: id.as_str(), digest: *digest, sends: outgoing_records(sends) }
@@ -341,6 +350,8 @@ impl CommandRecord<'_> {
             R::Due { messages } => Command::Due { messages: message_keys(messages) },
             R::EndDelays { messages } => Command::EndDelays { messages: message_keys(messages) },
             R::ForgetSenders => Command::ForgetSenders,
+            R::IndexKeys { queue } => Command::IndexKeys { queue: QueueId(queue) },
+            R::Unblock { message, error } => Command::Unblock { message: message.into(), error: error.to_owned() },
             R::SetAside { messages } => Command::SetAside { messages: message_keys(messages) },
             R::SendOnce { id, digest, sends } => {
                 let id = ProducerName::stored(id).map_err(Unreadable::malformed)?;

@@ -38,8 +38,8 @@ pub(crate) use replay::{
     decode_replay_counts, decode_replay_slot, decode_replays, encode_replay_counts, encode_replay_slot, encode_replays,
 };
 pub(crate) use stored::{
-    BranchRecord, Counters, FirstResult, FirstSend, IdRun, ProducerRecord, ProducerResult, Run, decode_branch,
-    decode_counters, decode_first_send, decode_generated, decode_group, decode_held, decode_message,
+    BranchRecord, Counters, FirstResult, FirstSend, IdRun, OrderMarks, ProducerRecord, ProducerResult, Run,
+    decode_branch, decode_counters, decode_first_send, decode_generated, decode_group, decode_held, decode_message,
     decode_message_key, decode_meta, decode_producer, decode_producer_result, decode_queue, decode_staged_body,
     decode_status, decode_work, encode_branch, encode_counters, encode_first_send, encode_generated, encode_group,
     encode_held, encode_message, encode_message_key, encode_meta, encode_producer, encode_producer_result,

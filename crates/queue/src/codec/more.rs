@@ -7,13 +7,13 @@ use handfast_protocol::{
 use serde::Serialize;
 use uuid::Uuid;
 
-use super::parts::{ReasonRecord, queue_name};
+use super::parts::{KeyRecord, ReasonRecord, queue_name};
 use super::replay::transaction_id;
 use super::{Unreadable, read_form};
 use crate::remote::{Departure, LetterRoute, ReturnedLetter};
 use crate::replay::ReplayMark;
 use crate::topic::{Copied, RequestMark};
-use crate::{Actor, Grouping, MarkedQueue, More, Once, QueueId};
+use crate::{Actor, Grouping, MarkedQueue, More, OldPosition, Once, QueueId};
 
 pub(super) type MorePairs = Vec<(u32, Vec<u8>)>;
 
@@ -53,6 +53,8 @@ const GROUPED_BY_LOCATIONS: u32 = 36;
 const ONCE: u32 = 37;
 const DISCARDS_SENDS_IN: u32 = 38;
 const REPLAYED: u32 = 39;
+const RANK: u32 = 40;
+const LEFT: u32 = 41;
 
 pub(super) fn more_pairs(more: &More) -> MorePairs {
     let More {
@@ -65,6 +67,8 @@ pub(super) fn more_pairs(more: &More) -> MorePairs {
         subscription,
         grouping,
         order_key,
+        rank,
+        left,
         options,
         acknowledge_queue,
         trace_queue,
@@ -92,6 +96,8 @@ pub(super) fn more_pairs(more: &More) -> MorePairs {
     add(&mut pairs, GROUPED_BY_VALUES, (*grouping == Grouping::Values).then_some(&()));
     add(&mut pairs, GROUPED_BY_LOCATIONS, (*grouping == Grouping::Locations).then_some(&()));
     add(&mut pairs, ORDER_KEY, order_key.as_ref());
+    add(&mut pairs, RANK, rank.as_ref());
+    add(&mut pairs, LEFT, left.as_ref().map(|left| (KeyRecord::from(&left.place), left.rank)).as_ref());
     add(&mut pairs, ADDRESSEE, addressee.as_ref().map(QueueName::as_str).as_ref());
     add(&mut pairs, UNDELIVERABLE, undeliverable.map(DeadLetterReason::as_str).as_ref());
     let departure = departure.map(|Departure { leadership, bundle }| (leadership.into_bytes(), bundle));
@@ -148,6 +154,8 @@ pub(super) fn more_of(pairs: MorePairs) -> Result<Option<Box<More>>, Unreadable>
             GROUPED_BY_LOCATIONS => more.grouping = read_form(&value).map(|()| Grouping::Locations)?,
             GROUPED_BY_VALUES => more.grouping = read_form(&value).map(|()| Grouping::Values)?,
             ORDER_KEY => more.order_key = Some(read_form::<&str>(&value)?.to_owned()),
+            RANK => more.rank = Some(read_form(&value)?),
+            LEFT => more.left = Some(Box::new(old_position_of(&value)?)),
             ADDRESSEE => more.addressee = Some(queue_name(read_form(&value)?)?),
             UNDELIVERABLE => {
                 more.undeliverable = Some(read_form::<&str>(&value)?.parse().map_err(Unreadable::malformed)?)
@@ -219,6 +227,11 @@ pub(super) fn more_of(pairs: MorePairs) -> Result<Option<Box<More>>, Unreadable>
 fn replay_mark_of(value: &[u8]) -> Result<ReplayMark, Unreadable> {
     let (transaction, queue, number): (&[u8], u32, u64) = read_form(value)?;
     Ok(ReplayMark { transaction: transaction_id(transaction)?, queue: QueueId(queue), number })
+}
+
+fn old_position_of(value: &[u8]) -> Result<OldPosition, Unreadable> {
+    let (place, rank): (KeyRecord, u64) = read_form(value)?;
+    Ok(OldPosition { place: place.into(), rank })
 }
 
 fn once_of(value: &[u8]) -> Result<Once, Unreadable> {

@@ -27,6 +27,19 @@ pub(crate) struct Counters {
     pub gone: Vec<(u8, u64, u64)>,
 }
 
+/// What a queue records beside its counters to keep its order. Each array has a sequence for each priority level.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub(crate) struct OrderMarks {
+    /// From here on, the `First` index also has the messages without a key, so that a search reads no follower.
+    pub listed_from: [Option<u64>; 8],
+    /// The messages from below level 33 that are in no key yet, each range with its exclusive end (Q71).
+    pub unindexed: Option<[(u64, u64); 8]>,
+    /// Where the search for a free position begins, for a dead letter without one of its own (Q72).
+    pub next_front: [u64; 8],
+    /// Whether a message that held up others has become a dead letter since the last commit (Q73).
+    pub is_unblocked: bool,
+}
+
 /// Messages of one queue and priority level with consecutive sequences.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Run {
@@ -265,12 +278,21 @@ pub(crate) fn decode_queue(id: QueueId, bytes: &[u8]) -> Result<QueueRecord, Unr
     })
 }
 
-pub(crate) fn encode_counters(counters: &Counters) -> Bytes {
-    write(counters, 64 + counters.gone.len() * 8)
+/// The version of a queue's counters that [`OrderMarks`] follow.
+const WITH_MARKS: u8 = 2;
+
+pub(crate) fn encode_counters(counters: &Counters, marks: Option<&OrderMarks>) -> Bytes {
+    let Some(marks) = marks else { return write(counters, 64 + counters.gone.len() * 8) };
+    let mut bytes = Vec::with_capacity(96 + counters.gone.len() * 8);
+    super::append_as(WITH_MARKS, &(counters, marks), &mut bytes);
+    bytes.into()
 }
 
-pub(crate) fn decode_counters(bytes: &[u8]) -> Result<Counters, Unreadable> {
-    read(bytes)
+pub(crate) fn decode_counters(bytes: &[u8]) -> Result<(Counters, Option<Box<OrderMarks>>), Unreadable> {
+    match super::version_of(bytes)? {
+        (WITH_MARKS, rest) => super::read_form(rest).map(|(counters, marks)| (counters, Some(marks))),
+        _ => read(bytes).map(|counters| (counters, None)),
+    }
 }
 
 pub(crate) fn encode_status(status: &Status) -> Bytes {

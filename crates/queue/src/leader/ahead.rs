@@ -3,6 +3,7 @@
 use handfast_protocol::{Caller, QueueName, Timestamp, Xid};
 use handfast_store::{Store, StoreError};
 
+use super::awaiting::HeldKeys;
 use super::batches::{Batch, response_bytes};
 use super::context::StepContext;
 use super::dispatch::Search;
@@ -54,15 +55,17 @@ impl Manager {
         &mut self,
         (state, store, now): (&State, &dyn Store, Timestamp),
         xid: &Xid,
-        (&Permit { queue, connection, .. }, batch): (&Permit, &Batch),
+        (&Permit { queue, connection, is_alone, .. }, batch): (&Permit, &Batch),
         out: &mut Vec<Action>,
     ) -> Result<(Vec<Received>, usize), StoreError> {
         let cx = &mut StepContext { state, store, now, out };
         let (id, branch) = self.branches.active(xid).expect("it has just started");
         (branch.consumer.origin.1, branch.consumer.in_order) = (self.failures.host, !batch.passes_failed);
         branch.consumer.is_ahead = true;
-        let mut search = Search::new(queue, state.order_of(queue));
-        search.awaited = (!batch.passes_failed && !search.order.is_keyed()).then_some(0);
+        let mut search = Search::new(queue);
+        search.branch = Some(id);
+        search.in_order = self.is_read_strictly(cx, queue) || !batch.passes_failed && Manager::keeps_order(cx, queue);
+        search.held_keys = if is_alone { HeldKeys::Stop } else { HeldKeys::Pass };
         let mut received = (Vec::new(), 0);
         if let Ok(permit) = self.gate(cx, queue).admit(connection, Receive::Further)
             && let Some((key, reading)) = self.next_receivable(cx, &mut search, None)?

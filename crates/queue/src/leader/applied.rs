@@ -69,6 +69,11 @@ impl Manager {
                 self.attempt_counted(cx, &staying, reply, result);
             }
             Continuation::EndDelays { messages, progress } => self.delays_ended(cx, &messages, progress, result)?,
+            Continuation::LastTry { key } => self.requeue(cx, key),
+            Continuation::IndexKeys { queue } => {
+                self.dirty_queues.insert(queue);
+                self.index_keys(cx, queue);
+            }
             Continuation::RejectSetAside { request, message, blame } => {
                 self.reject_set_aside(cx, request, message, blame, result);
             }
@@ -148,7 +153,7 @@ impl Manager {
     ) {
         if let Ok(done) = result {
             self.unlock_removed(&received.key);
-            self.returned.forget(&received.key);
+            self.forget_returned(&received.key);
             self.failing.end_streak(received.key.queue);
             // The received message was added to its queue's journal, which may now exceed its quota.
             if let Done::Committed(places) = done {

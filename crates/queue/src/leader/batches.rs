@@ -88,8 +88,7 @@ impl Manager {
             let Ok(permit) = self.gate(cx, search.queue).admit(connection, Receive::Further) else { break };
             let found = match search.selector.clone() {
                 Some(selector) => self.next_match(cx, search, &selector)?,
-                None if search.order.is_keyed() => self.next_in_keyed(cx, search, Some(id), only)?,
-                None => self.next_receivable(cx, search, None)?,
+                None => self.next_for_branch(cx, search, only)?,
             };
             let Some((key, reading)) = found else { break };
             let fits = bytes + response_bytes(&reading) <= u64::from(limits.bytes);

@@ -53,7 +53,7 @@ pub(super) struct LiveBranch {
     pub phase: Phase,
     /// The branch's locks, per queue.
     pub receives: BTreeMap<QueueId, BTreeSet<MessageKey>>,
-    /// The keys of these messages, per keyed queue.
+    /// The keys of these messages, per queue.
     pub keys: BTreeMap<QueueId, BranchKeys>,
     pub consumer: Consumer,
     /// Whether a rollback only leads to [`Phase::Held`].

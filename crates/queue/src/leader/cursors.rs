@@ -8,19 +8,21 @@ use handfast_protocol::{Order, Selector, Timestamp};
 
 use super::limits::{CURSOR_BYTES, CURSOR_KEYS_MAX, CURSORS_BYTES_MAX, CURSORS_PER_QUEUE_MAX};
 use super::waiting::WaitId;
-use crate::{MessageKey, QueueId};
+use crate::{KeyHash, MessageKey, QueueId, QueueKey, Turn};
 
-/// Every unlocked message before `next` that may match is in `behind`.
+/// Every unlocked message before `next` that may match is in `behind`, or follows an entry of `keys` in its key.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Cursor {
     /// The first sequence of each priority level that the search has not reached.
     pub next: [u64; 8],
     /// The messages to test again, each with the end of its retry delay if that is known.
-    behind: BTreeMap<MessageKey, Timestamp>,
+    behind: BTreeMap<MessageKey, (Timestamp, Option<KeyHash>)>,
+    /// The keys that may have a match: the turn from which to look for it, and the entry of `behind` that stands for it.
+    keys: BTreeMap<KeyHash, (Turn, MessageKey)>,
     /// Whether it is still unknown if the queue has a message for the waiting receives.
     pub is_searching: bool,
-    /// Whether it has moved past a match that waits after an error of the schema (P190).
-    pub has_skipped: bool,
+    /// The first match without a key that it has moved past, because that waits after an error of the schema (P190).
+    pub skipped: Option<MessageKey>,
     last_use: u64,
 }
 
@@ -43,30 +45,58 @@ impl Cursor {
     /// whether the cursor is still past the message.
     pub fn keep(&mut self, key: MessageKey, until: Timestamp) -> bool {
         if self.has_passed(&key) {
-            self.behind.insert(key, until);
+            self.behind.entry(key).or_default().0 = until;
         }
-        if self.behind.len() > CURSOR_KEYS_MAX {
-            let (last, _) = self.behind.pop_last().expect("it is over its limit");
-            self.next[usize::from(last.priority_level)] = last.sequence;
-        }
+        self.limit();
         self.has_passed(&key)
     }
 
-    pub fn forget(&mut self, key: &MessageKey) {
-        self.behind.remove(key);
+    /// Has a key searched from `turn` on, when the search has passed `entry`. Returns `false` if the cursor is full.
+    pub fn keep_key(&mut self, hash: KeyHash, turn: Turn, (entry, until): (MessageKey, Timestamp)) -> bool {
+        self.forget_key(hash);
+        self.forget(&entry);
+        self.keys.insert(hash, (turn, entry));
+        self.behind.insert(entry, (until, Some(hash)));
+        self.limit();
+        self.keys.contains_key(&hash)
     }
 
-    /// The first message to test again in a priority level, from this position on.
-    pub fn kept_from(&self, from: MessageKey) -> Option<(MessageKey, Timestamp)> {
-        self.behind.range(from..=MessageKey { sequence: u64::MAX, ..from }).next().map(|(key, until)| (*key, *until))
+    fn limit(&mut self) {
+        if let Some((&last, _)) = self.behind.last_key_value().filter(|_| self.behind.len() > CURSOR_KEYS_MAX) {
+            self.forget(&last);
+            let next = &mut self.next[usize::from(last.priority_level)];
+            *next = last.sequence.min(*next);
+        }
+    }
+
+    pub fn forget(&mut self, key: &MessageKey) {
+        if let Some((_, Some(hash))) = self.behind.remove(key) {
+            self.keys.remove(&hash);
+        }
+    }
+
+    pub fn forget_key(&mut self, hash: KeyHash) {
+        if let Some((_, entry)) = self.keys.remove(&hash) {
+            self.behind.remove(&entry);
+        }
+    }
+
+    pub fn turn_of(&self, hash: KeyHash) -> Option<Turn> {
+        self.keys.get(&hash).map(|(turn, _)| *turn)
+    }
+
+    /// The first entry that the search has passed in a priority level, from this position on.
+    pub fn kept_from(&self, from: MessageKey) -> Option<(MessageKey, Timestamp, Option<KeyHash>)> {
+        let (key, (until, hash)) = self.behind.range(from..=MessageKey { sequence: u64::MAX, ..from }).next()?;
+        self.has_passed(key).then_some((*key, *until, *hash))
     }
 
     /// The end of the next retry delay.
     pub fn next_due(&self, now: Timestamp) -> Option<Timestamp> {
-        self.behind.values().copied().filter(|until| *until > now).min()
+        self.behind.values().map(|(until, _)| *until).filter(|until| *until > now).min()
     }
 
-    fn has_passed(&self, key: &MessageKey) -> bool {
+    pub fn has_passed(&self, key: &MessageKey) -> bool {
         key.sequence < self.next[usize::from(key.priority_level)]
     }
 }
@@ -141,9 +171,31 @@ impl Cursors {
         }
     }
 
+    /// Records that a message with a key is back, before which its key may have been searched.
+    pub fn note_returned(&mut self, place: MessageKey, (key, turn): (QueueKey, Turn)) {
+        for cursor in self.of_queue(key.queue).filter(|_| !is(Mutant::SelectsOnce)) {
+            cursor.keep(place, Timestamp::default());
+            if let Some((from, entry)) = cursor.keys.get_mut(&key.hash) {
+                *from = turn.min(*from);
+                cursor.behind.insert(*entry, (Timestamp::default(), Some(key.hash)));
+            }
+        }
+    }
+
+    /// Records that a message has left, so that its key need not wait for its retry delay.
+    #[inline]
+    pub fn note_removed(&mut self, key: &MessageKey) {
+        let entries = self.of_queue(key.queue).filter_map(|cursor| cursor.behind.get_mut(key));
+        entries.for_each(|(until, _)| *until = Timestamp::default());
+    }
+
+    fn of_queue(&mut self, queue: QueueId) -> impl Iterator<Item = &mut Cursor> {
+        self.by_queue.get_mut(&queue).into_iter().flat_map(|cursors| cursors.by_selector.values_mut())
+    }
+
     /// Moves the queue's cursors to its head, because they may have skipped messages whose keys are unknown.
     pub fn rewind(&mut self, queue: QueueId) {
-        for cursor in self.by_queue.get_mut(&queue).into_iter().flat_map(|cursors| cursors.by_selector.values_mut()) {
+        for cursor in self.of_queue(queue) {
             *cursor = Cursor { is_searching: true, last_use: cursor.last_use, ..Cursor::default() };
         }
     }
@@ -163,7 +215,7 @@ impl Cursors {
     }
 }
 
-/// A selector that only names a correlation id or a key is exempt from the queue's limit, as it is in a keyed queue.
+/// A selector that only names a correlation id or a key is exempt from the queue's limit, as a receive by key is.
 fn is_limited(selector: &Selector) -> bool {
     selector.key(Order::Correlation).is_none() && selector.key(Order::Key).is_none()
 }

@@ -4,9 +4,10 @@ use handfast_mutants::{Mutant, is};
 use handfast_protocol::{Caller, QueueName, QueuePart, RequestId};
 use handfast_store::StoreError;
 
+use super::awaiting::has_key;
 use super::context::{Reply, StepContext};
 use super::in_flight::Continuation;
-use super::limits::RETURN_BATCH;
+use super::limits::{RETRY_IN_PLACE_MAX, RETURN_BATCH};
 use super::locks::Owner;
 use super::queues::receivable;
 use super::window::WindowEntry;
@@ -27,7 +28,7 @@ pub(super) struct Progress {
 
 impl Manager {
     /// Moves postponed messages, which are locked, to `+later`, so that any number of them holds up no other. Returns
-    /// those that keep their position.
+    /// those that keep their position: any with a key, and those that a lone consumer still waits for.
     pub(super) fn set_postponed_aside(
         &mut self,
         cx: &mut StepContext<'_>,
@@ -35,7 +36,9 @@ impl Manager {
     ) -> Result<Vec<MessageKey>, StoreError> {
         let (mut moving, mut staying) = (Vec::new(), Vec::new());
         for key in messages {
-            let is_ordered = cx.state.order_of(key.queue).is_keyed()
+            let history = self.returned.of(&key);
+            let is_ordered = has_key(cx, &key)?
+                || history.awaited_until.is_some() && history.postponed_for <= RETRY_IN_PLACE_MAX
                 || self.exclusive.reader(key.queue).is_some()
                 || cx.state.is_replaying(key.queue);
             let is_purged = self.locks.get(&key).is_some_and(|lock| lock.purge.is_some());
@@ -44,6 +47,7 @@ impl Manager {
                 && let Some(message) = cx.state.message(cx.store, &key)?
             {
                 self.returned.set_aside(&key, message.id);
+                self.awaited.remove(&key);
                 moving.push(key);
             } else {
                 staying.push(key);

@@ -1,9 +1,10 @@
 //! Dispatches messages to waiting receives in FIFO order, giving each message to only one branch.
 
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{Order, Selector, Timestamp};
+use handfast_protocol::{Selector, Timestamp};
 use handfast_store::StoreError;
 
+use super::awaiting::HeldKeys;
 use super::branch::BranchId;
 use super::context::StepContext;
 use super::event::earlier;
@@ -12,26 +13,31 @@ use super::in_flight::Continuation;
 use super::limits::{RECEIVE_BYTES, REMOVE_BATCH, SEARCH_SKIPS_MAX};
 use super::locks::Owner;
 use super::purge::purge_fate;
-use super::queues::{has_expired, received, scan};
+use super::queues::{has_expired, received};
 use super::timers::Timer;
 use super::waiting::{WaitId, Waiter};
-use super::window::{Reading, Window, WindowEntry};
+use super::window::{Reading, WindowEntry};
 use super::{Manager, Received, RequestRefused, Response};
 use crate::{Command, Load, MessageKey, QueueId, Status, Work};
 
 /// One search for receivable messages of a queue.
 pub(super) struct Search {
     pub queue: QueueId,
-    pub order: Order,
     pub selector: Option<Selector>,
     /// The number of examined messages that could not be dispatched.
     pub skipped: usize,
     /// Whether the search yielded before it found a message or reached the end. It will resume soon.
     pub unfinished: bool,
-    /// For a receive in order, the number of delayed messages that earlier such receives wait for (Q31).
-    pub awaited: Option<usize>,
-    /// Whether the search has stopped at a delayed message, for which its receive in order now waits.
+    /// The branch of the receive that is being served.
+    pub branch: Option<BranchId>,
+    /// Whether that receive must not pass a failed message (Q31).
+    pub in_order: bool,
+    /// Whether it is the only consumer, and must not pass a key that its earlier transactions hold (Q74).
+    pub held_keys: HeldKeys,
+    /// Whether the search has stopped at such a message, for which the receive now waits.
     pub is_awaiting: bool,
+    /// When the queue must be served again, because such a wait ends.
+    pub wake: Option<Timestamp>,
     /// Expired messages, locked for the command that removes them.
     expired: Vec<MessageKey>,
     /// Failed messages with a long retry delay, locked for the command that moves them to `+later`.
@@ -39,10 +45,21 @@ pub(super) struct Search {
 }
 
 impl Search {
-    pub fn new(queue: QueueId, order: Order) -> Search {
+    pub fn new(queue: QueueId) -> Search {
         let (expired, deferred) = (Vec::new(), Vec::new());
-        let (selector, awaited) = (None, None);
-        Search { queue, order, selector, skipped: 0, unfinished: false, awaited, is_awaiting: false, expired, deferred }
+        Search {
+            queue,
+            selector: None,
+            skipped: 0,
+            unfinished: false,
+            branch: None,
+            in_order: false,
+            held_keys: HeldKeys::Pass,
+            is_awaiting: false,
+            wake: None,
+            expired,
+            deferred,
+        }
     }
 
     /// The size of the largest command that the search will propose.
@@ -68,14 +85,14 @@ impl Manager {
             wake = earlier(self.serve_replay(cx, queue)?, self.pacing.waits_until(cx, queue));
             self.ready.edit(queue, |_| ());
         } else if self.waiting.count(queue) > 0 {
-            let mut search = Search::new(queue, cx.state.order_of(queue));
+            let mut search = Search::new(queue);
             if self.overdue(cx, queue).is_some() {
                 self.serve_waiters(cx, &mut search)?;
             }
             // Receives with a selector go first, because they have less choice.
             wake = self.serve_selecting(cx, queue)?;
             self.serve_waiters(cx, &mut search)?;
-            unfinished = search.unfinished;
+            (unfinished, wake) = (search.unfinished, earlier(wake, search.wake));
             // If messages are being removed, the result of that command resumes the search, so no timer is needed.
             wake_at_once = unfinished && search.expired.is_empty() && search.deferred.is_empty();
             self.end_search(cx, search);
@@ -88,7 +105,7 @@ impl Manager {
             if round.is_some() && self.begin_round(cx, queue, is_idle)? {
                 return self.serve(cx, queue);
             }
-            if let Some(until) = earlier(earlier(next_delivery, round), self.failing.in_order_until(queue, cx.now)) {
+            if let Some(until) = earlier(next_delivery, round) {
                 self.ready.edit(queue, |_| ());
                 wake = earlier(wake, Some(until));
             }
@@ -104,41 +121,72 @@ impl Manager {
         self.defer_retries(cx, search.deferred);
     }
 
+    /// Serves the receives without a selector: first those by key, because they have no other choice, and then the
+    /// others in FIFO order. One of these may wait for a failed message.
     fn serve_waiters(&mut self, cx: &mut StepContext<'_>, search: &mut Search) -> Result<(), StoreError> {
-        if search.order.is_keyed() {
-            return self.serve_keyed(cx, search);
-        }
-        let (mut after, mut awaited) = (WaitId(0), 0);
-        while let Some((wait, permit, in_order)) =
-            self.first_served(cx, search.queue, self.waiting.wait_list_after(search.queue, after))
+        let queue = search.queue;
+        self.serve_by_key(cx, search)?;
+        let mut awaiting = None;
+        while let Some((wait, permit)) =
+            self.first_served(cx, queue, self.waiting.wait_list_after(queue, awaiting.unwrap_or(WaitId(0))))
         {
-            (search.awaited, search.is_awaiting) = (in_order.then_some(awaited), false);
-            match self.next_receivable(cx, search, None)? {
-                Some(found) => self.dispatch(cx, search, wait, permit, found)?,
-                None if search.is_awaiting => (after, awaited) = (wait, awaited + 1),
-                None if !search.unfinished && self.give_turn(search.queue) => {}
-                None => break,
+            if !self.serve_admitted(cx, search, (wait, permit), awaiting.is_none())? {
+                let true = search.is_awaiting else { break };
+                awaiting = Some(wait);
             }
+        }
+        for wait in self.waiting.holders(queue).into_iter().filter(|wait| awaiting.is_none_or(|last| *wait > last)) {
+            self.serve_one(cx, search, wait, awaiting.is_none())?;
         }
         Ok(())
     }
 
-    /// The first of these waiting receives that may be served, and whether it is in order.
+    pub(super) fn serve_one(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        search: &mut Search,
+        wait: WaitId,
+        is_first: bool,
+    ) -> Result<(), StoreError> {
+        let waiter = self.waiting.get(wait).filter(|waiter| waiter.selector.is_none());
+        let Some(admitted) = self.first_served(cx, search.queue, waiter.into_iter()) else { return Ok(()) };
+        self.serve_admitted(cx, search, admitted, is_first).map(drop)
+    }
+
+    /// Returns whether the receive got a message. `is_first` unless an earlier receive waits for a failed message.
+    fn serve_admitted(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        search: &mut Search,
+        (wait, permit): (WaitId, Permit),
+        is_first: bool,
+    ) -> Result<bool, StoreError> {
+        let only = self.begin_search(cx, search, wait, is_first)?.key;
+        let mut found = self.next_for_branch(cx, search, only)?;
+        if found.is_none() && only.is_none() && self.recheck_followers(search) {
+            found = self.next_for_branch(cx, search, None)?;
+        }
+        while found.is_none() && only.is_none() && !search.unfinished && self.give_turn_to(search) {
+            found = self.next_for_branch(cx, search, None)?;
+        }
+        let Some(found) = found else { return Ok(false) };
+        self.dispatch(cx, search, wait, permit, found).map(|()| true)
+    }
+
+    /// The first of these waiting receives that may be served.
     pub(super) fn first_served<'w>(
         &self,
         cx: &StepContext<'_>,
         queue: QueueId,
         waiters: impl Iterator<Item = &'w Waiter>,
-    ) -> Option<(WaitId, Permit, bool)> {
+    ) -> Option<(WaitId, Permit)> {
         let mut waiters = waiters.peekable();
         waiters.peek()?;
-        let (waiter, permit) = self.gate(cx, queue).admit_first(waiters)?;
-        let are_all_in_order =
-            self.failing.in_order_until(queue, cx.now).is_some() && self.exclusive.reader(queue).is_none();
-        Some((waiter.id, permit, waiter.in_order || are_all_in_order))
+        self.gate(cx, queue).admit_first(waiters).map(|(waiter, permit)| (waiter.id, permit))
     }
 
-    /// Takes the next receivable message from the window, unless it follows `before`.
+    /// Takes the next receivable message from the window, unless it follows `before`. Sets `is_awaiting` if the receive
+    /// must wait for a message that precedes both.
     pub(super) fn next_receivable(
         &mut self,
         cx: &mut StepContext<'_>,
@@ -146,52 +194,34 @@ impl Manager {
         before: Option<MessageKey>,
     ) -> Result<Option<Found>, StoreError> {
         let queue = search.queue;
-        let strict = self.exclusive.reader(queue).is_some();
-        if (strict || search.awaited.is_some()) && !search.order.is_keyed() && !is(Mutant::PassesInStrictOrder) {
-            self.end_passing(queue);
-            self.release_for_order(cx.now, queue);
-        }
+        search.is_awaiting = false;
         loop {
             if search.skipped >= SEARCH_SKIPS_MAX || search.removing() >= REMOVE_BATCH {
                 search.unfinished = true;
                 return Ok(None);
             }
-            let (first, delayed) = self.ready.edit(queue, |window| {
+            let first = self.ready.edit(queue, |window| {
                 window.promote_due_retries(cx.now);
-                (window.first(), window.first_delayed())
+                window.first()
             });
-            // In strict order, the others wait as long as the first message is delayed.
-            let head_waits = |(key, _)| first.is_none_or(|first| key < first);
-            if strict && delayed.is_some_and(head_waits) {
-                return Ok(None);
+            if first.is_none() && self.refill(cx, search)? {
+                continue;
             }
-            let Some(key) = first else { if self.refill(cx, search)? { continue } else { return Ok(None) } };
-            if before.is_some_and(|before| before <= key) {
-                return Ok(None);
+            let next = first.into_iter().chain(before).min();
+            if search.in_order && self.awaits_earlier(cx, search, next)? {
+                if search.is_awaiting {
+                    return Ok(None);
+                }
+                continue;
             }
-            if search.awaited.is_some_and(|awaited| self.delays_before(cx, key, awaited)) {
-                search.is_awaiting = true;
-                return Ok(None);
-            }
+            let Some(key) = first.filter(|first| before.is_none_or(|before| *first < before)) else { return Ok(None) };
             let entry = self.ready.edit(queue, |window| window.take(&key)).expect("the first entry is there");
-            let found = match search.order.is_keyed() {
-                _ if self.passed.contains(&key) => None,
-                true => self.examine_first(cx, key, entry, search)?,
-                false => self.examine(cx, key, entry, search)?,
-            };
+            let found = if self.passed.contains(&key) { None } else { self.examine_first(cx, key, entry, search)? };
             if found.is_some() {
                 return Ok(found);
             }
             search.skipped += 1;
         }
-    }
-
-    /// Whether more than `count` messages before `key` are delayed, still locked after a rollback, or in doubt.
-    fn delays_before(&self, cx: &StepContext<'_>, key: MessageKey, count: usize) -> bool {
-        let is_before = |other: &MessageKey| *other < key;
-        let delayed = self.ready.get(key.queue).into_iter().flat_map(Window::delayed).take_while(is_before);
-        let returning = self.returning_before(cx.state, key).filter(|_| !is(Mutant::PassesReturning));
-        delayed.chain(returning).nth(count).is_some()
     }
 
     /// Reads the next candidate message. Returns `None` if it is missing, locked, marked for purging, delayed or
@@ -225,12 +255,12 @@ impl Manager {
             return Ok(None);
         }
         if reading.status.not_before > cx.now {
-            if search.order.is_keyed() {
+            if cx.state.key_hash(&key, &reading.message).is_some() {
                 // The state ends the delay once the message is the first of its key.
                 return Ok(None);
             }
             let until = reading.status.not_before;
-            if self.set_aside(cx.now, search, (key, reading.message.id), until) {
+            if self.set_aside(cx, search, (key, reading.message.id), &reading.status) {
                 return Ok(None);
             }
             self.ready.edit(key.queue, |window| {
@@ -246,50 +276,6 @@ impl Manager {
             return Ok(None);
         }
         Ok(Some((key, reading)))
-    }
-
-    /// Extends the window with the messages beyond its frontier. Returns `false` if there are none or the window is
-    /// full.
-    fn refill(&mut self, cx: &mut StepContext<'_>, search: &mut Search) -> Result<bool, StoreError> {
-        let queue = search.queue;
-        let (stop, frontier) =
-            self.ready.edit(queue, |window| (window.is_complete() || window.delays_full(), window.frontier()));
-        if stop {
-            return Ok(false);
-        }
-        if search.order.is_keyed() {
-            return self.refill_keyed(cx, search, frontier);
-        }
-        let found = scan(cx, queue, frontier, self.sizes.ready_keys_max)?;
-        if found.is_empty() {
-            self.ready.edit(queue, Window::reach_end);
-            return Ok(false);
-        }
-        for (key, message) in found {
-            if !self.is_free(cx, &key) {
-                search.skipped += 1;
-                self.ready.edit(queue, |window| window.pass(key));
-                continue;
-            }
-            let status = cx.state.status(cx.store, &key)?;
-            let until = status.not_before;
-            if until > cx.now {
-                search.skipped += 1;
-                if self.set_aside(cx.now, search, (key, message.id), until) {
-                    self.ready.edit(queue, |window| window.pass(key));
-                    continue;
-                }
-                let deferred = self.ready.edit(queue, |window| window.delay(key, until));
-                if !deferred {
-                    break;
-                }
-                self.ready.edit(queue, |window| window.pass(key));
-                continue;
-            }
-            let entry = self.ready.entry_for(message, status);
-            self.ready.edit(queue, |window| window.append(key, entry));
-        }
-        Ok(true)
     }
 
     /// Locks a message for a waiting receive. A receive in a branch gets the message immediately, and any other receive
@@ -311,6 +297,9 @@ impl Manager {
             self.dirty_queues.insert(key.queue);
             self.end_wait(cx, wait, Ok(Response::NoMessage));
             return Ok(());
+        }
+        if search.in_order && self.is_retry(&key, &reading) && cx.state.key_hash(&key, &reading.message).is_none() {
+            self.note_awaited(cx.now, key, search);
         }
         let waiter = self.dequeue_waiter(wait);
         self.turns.note_served(cx, &waiter);
@@ -363,8 +352,13 @@ impl Manager {
         if self.has_limits(queue) {
             self.credit_receive(cx, id, key.queue, Load::of(reading.message.size()));
         }
-        if queue.order().is_keyed() {
-            self.hold_key(id, key, reading.message.key_hash(queue.order()));
+        // A receive by position can take a message that is not indexed yet (Q71).
+        let hash = reading.message.key_hash_in(key.queue, queue.order()).filter(|_| cx.state.counts_keys(key.queue));
+        if hash.is_some() || queue.settings.limits_consumers() {
+            self.hold_key(id, key, hash.map(|hash| (hash, reading.message.turn_at(key))));
+        }
+        if hash.is_none() && self.is_retry(&key, &reading) {
+            self.locks.note_retried(key);
         }
         permit.consume(cx, &mut self.pacing, key);
         self.passed.remove(&key);
@@ -436,6 +430,7 @@ impl Manager {
     /// Unlocks a message and makes it receivable again, unless a purge has marked it.
     pub(super) fn requeue(&mut self, cx: &mut StepContext<'_>, key: MessageKey) {
         let lock = self.locks.release(&key);
+        lock.key.into_iter().for_each(|of| self.cursors.note_returned(key, of));
         if self.expiry.skipped_locked > 0 {
             self.expiry.note(Some(cx.now));
         }
@@ -448,6 +443,7 @@ impl Manager {
     /// Unlocks a message that was removed, or whose lock is now in the durable state.
     pub(super) fn unlock_removed(&mut self, key: &MessageKey) {
         self.locks.release(key);
+        self.cursors.note_removed(key);
         self.dirty_queues.insert(key.queue);
     }
 

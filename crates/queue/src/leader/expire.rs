@@ -1,4 +1,4 @@
-//! Removes expired messages, promotes scheduled messages that are due, and ends the retry delays of keyed queues, all
+//! Removes expired messages, promotes scheduled messages that are due, and ends the retry delays of keys, all
 //! in bounded commands. Messages locked by an active branch are skipped (P17, Q13).
 
 use std::collections::BTreeSet;

@@ -4,11 +4,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use handfast_mutants::{Mutant, is};
 use handfast_protocol::Timestamp;
 use handfast_protocol::settings::RetryDelays;
 
-use super::limits::{FAILING_QUEUES_MAX, FAILURES_REPORTED_FOR, OUTAGE_DELAY, RECHECK_TIME, STALLED_AFTER};
+use super::limits::{FAILING_QUEUES_MAX, FAILURES_REPORTED_FOR, OUTAGE_DELAY, STALLED_AFTER};
 use crate::QueueId;
 
 /// Failures with no commit and no long gap between them.
@@ -32,8 +31,8 @@ struct FailingQueue {
     backoff: Option<Timestamp>,
     /// When a message last let others pass (P132).
     passed_at: Option<Timestamp>,
-    /// When a message was last locked because its database could not be reached.
-    cut_off_at: Option<Timestamp>,
+    /// The first return since the last commit.
+    quiet_since: Option<Timestamp>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -62,6 +61,7 @@ impl Failing {
         }
         let failing = self.0.entry(queue).or_default();
         (failing.total, failing.returned_at) = (failing.total + u64::from(is_failure), now);
+        failing.quiet_since.get_or_insert(now);
     }
 
     pub fn extend_streak(&mut self, queue: QueueId, now: Timestamp, error: &Arc<str>, is_first: bool) {
@@ -75,7 +75,7 @@ impl Failing {
     /// Also ends the backoff.
     pub fn end_streak(&mut self, queue: QueueId) {
         if let Some(failing) = self.0.get_mut(&queue) {
-            (failing.streak, failing.backoffs, failing.backoff) = (None, 0, None);
+            (failing.streak, failing.backoffs, failing.backoff, failing.quiet_since) = (None, 0, None, None);
         }
     }
 
@@ -98,15 +98,8 @@ impl Failing {
         *backoff
     }
 
-    pub fn note_cut_off(&mut self, queue: QueueId, now: Timestamp) {
-        self.note_return(queue, now, false);
-        self.0.entry(queue).or_default().cut_off_at = Some(now);
-    }
-
-    /// Until when all receives of the queue are in order, if they are now.
-    pub fn in_order_until(&self, queue: QueueId, now: Timestamp) -> Option<Timestamp> {
-        let last = self.0.get(&queue)?.cut_off_at.filter(|_| !is(Mutant::PassesInRestart))?;
-        Some(last.after(RECHECK_TIME)).filter(|until| *until > now)
+    pub fn quiet_since(&self, queue: QueueId) -> Option<Timestamp> {
+        self.0.get(&queue)?.quiet_since
     }
 
     pub fn note_passing(&mut self, queue: QueueId, now: Timestamp) {

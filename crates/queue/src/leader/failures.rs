@@ -1,4 +1,4 @@
-//! The failure policy (P130 to P135, P190, P191, Q34, Q35, Q38): what becomes of the messages of a rollback.
+//! The failure policy (P130 to P135, P190, P191, Q35, Q38, Q73): what becomes of the messages of a rollback.
 //! A message returns at once, or stays locked until one record has counted its failure or delayed it.
 
 use core::net::IpAddr;
@@ -15,8 +15,8 @@ use super::completion::RespondTo;
 use super::context::StepContext;
 use super::in_flight::Continuation;
 use super::limits::{
-    CONFLICTS_UNCOUNTED_FOR, OUTAGE_DELAY, OUTAGES_IN_PLACE, RECONNECT_TIME, RETURN_BATCH, SPREAD_ORIGINS_MAX,
-    SPREAD_STEP_MAX, SPREAD_STEPS, STALLED_AFTER,
+    CONFLICTS_UNCOUNTED_FOR, OUTAGE_DELAY, OUTAGES_IN_PLACE, RETURN_BATCH, SPREAD_ORIGINS_MAX, SPREAD_STEP_MAX,
+    SPREAD_STEPS, STALLED_AFTER, UNBLOCKED_AFTER,
 };
 use super::locks::Owner;
 use super::returned::{History, Origin};
@@ -30,7 +30,7 @@ use crate::{Blame, Command, GroupId, MessageKey, QueueId, Status};
 pub enum Outage {
     #[default]
     Unseen,
-    /// The transaction may need resources, which the caller probes before a message loses its position.
+    /// The transaction may need resources, which the caller probes before a message becomes a dead letter.
     Possible,
     Seen,
 }
@@ -92,6 +92,8 @@ pub(super) struct Fate {
     pub delay: Duration,
     /// Whether the consumer has asked for the delay (Q38).
     pub is_postponed: bool,
+    /// Whether the rejection in `blame` is for holding up others (Q73).
+    pub unblocks: bool,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -181,7 +183,7 @@ impl Manager {
             }
             match records.last_mut() {
                 _ if fate == Fate::default() => self.requeue(cx, key),
-                Some((last, keys)) if *last == fate => keys.push(key),
+                Some((last, keys)) if *last == fate && !fate.unblocks => keys.push(key),
                 _ => records.push((fate, vec![key])),
             }
         }
@@ -211,6 +213,9 @@ impl Manager {
                 RespondTo::Caller(_) | RespondTo::Nobody => None,
             };
             let command = match fate.clone() {
+                Fate { blame: Some(Blame::Reject { error }), unblocks: true, .. } => {
+                    Command::Unblock { message: batch[0], error }
+                }
                 Fate { blame: Some(blame), delay: Duration::ZERO, .. } => {
                     Command::Return { messages: batch.to_vec(), blame }
                 }
@@ -227,58 +232,51 @@ impl Manager {
         self.locks.note_returning(*key);
     }
 
-    /// Whether a message would be dead-lettered or passed, although a resource may have failed since its last health
-    /// check.
+    /// Whether a message would be dead-lettered, although a resource may have failed since its last health check.
     fn needs_probe(&self, cx: &StepContext<'_>, failure: &Failure) -> bool {
-        let loses_position = |key: &MessageKey| {
-            let (history, fate) = self.judge(cx, key, failure);
-            let (not_before, is_last) = counted(cx, key, &fate);
-            let is_passed = match failure.blame {
-                // The database has answered.
-                Some(Blame::Schema { .. }) if self.failing.is_passing(key.queue, cx.now) => false,
-                Some(Blame::Outage { .. } | Blame::Schema { .. } | Blame::Conflict { .. }) => {
-                    self.lets_others_pass(cx, key.queue, history, failure.consumer)
-                }
-                Some(Blame::Unknown { .. }) => not_before > cx.now && failure.timed_out_since.is_none(),
-                _ => false,
-            };
-            is_last && !is(Mutant::DeadLettersUnprobed)
-                || is_passed && self.may_pass(cx, key.queue, failure.consumer) && !is(Mutant::PassesInRestart)
-        };
         failure.consumer.outage == Outage::Possible
             && !matches!(failure.blame, Some(Blame::Reject { .. }))
-            && failure.keys.iter().any(loses_position)
+            && !is(Mutant::DeadLettersUnprobed)
+            && failure.keys.iter().any(|key| counted(cx, key, &self.judge(cx, key, failure).1).1)
     }
 
-    /// Whether a message has failed in so many outages, and for so long, that the next one should go first (P132, Q34).
-    fn lets_others_pass(&self, cx: &StepContext<'_>, queue: QueueId, history: History, consumer: Consumer) -> bool {
-        let may_reconnect = consumer.outage == Outage::Possible
-            && cx.now.since(history.outages_since) < RECONNECT_TIME
-            && !self.failing.is_passing(queue, cx.now);
-        history.is_suspect() && !consumer.has_batch && (!may_reconnect || is(Mutant::PassesInRestart))
-    }
-
-    /// Whether the messages of this failure can wait while others pass, once Q34 allows that (P190).
+    /// Whether the messages of this failure can wait while others pass (P190).
     fn may_wait(&self, cx: &StepContext<'_>, queue: QueueId, failure: &Failure) -> bool {
         failure.is_of_schema()
             && !failure.consumer.has_batch
-            && self.may_pass(cx, queue, failure.consumer)
-            && self.failing.in_order_until(queue, cx.now).is_none()
+            && self.may_pass(cx, queue)
             && !cx.state.is_replaying(queue)
             && !is(Mutant::PassesNoOutage)
     }
 
     /// Returns the message's history after this failure, and its fate.
     fn judge(&self, cx: &StepContext<'_>, key: &MessageKey, failure: &Failure) -> (History, Fate) {
+        let (mut history, fate) = self.judge_blame(cx, key, failure);
+        let Some(blame) = &failure.blame else { return (history, fate) };
+        let is_own =
+            matches!(blame, Blame::Message { .. } | Blame::Unknown { .. } | Blame::Vanished | Blame::Conflict { .. });
+        if !is_own || matches!(fate.blame, None | Some(Blame::Reject { .. })) || failure.consumer.has_batch {
+            return (History { counted: 0, ..history }, fate);
+        }
+        if history.counted == 0 {
+            history.counted_since = cx.now;
+        }
+        history.counted = history.counted.saturating_add(1);
+        if counted(cx, key, &fate).1 || !self.unblocks(cx, *key, history, blame) {
+            return (history, fate);
+        }
+        let (limit, error) = (duration_text(UNBLOCKED_AFTER), error_of(blame).unwrap_or_default());
+        let blame = Blame::Reject { error: format!("held up its queue for {limit}: {error}") }.shortened();
+        (history, Fate { blame: Some(blame), unblocks: true, ..Fate::default() })
+    }
+
+    fn judge_blame(&self, cx: &StepContext<'_>, key: &MessageKey, failure: &Failure) -> (History, Fate) {
         let (mut history, consumer) = (self.returned.of(key), failure.consumer);
         // The rollback's own rejection may say that rows were stored (P128), so its error is kept.
         if let Some(blame) = self.returned.rejection(key)
             && !matches!(failure.blame, Some(Blame::Reject { .. }))
         {
             return (history, Fate { blame: Some(blame.clone()), ..Fate::default() });
-        }
-        if history.outages == 0 {
-            history.outages_since = cx.now;
         }
         if let Some(blame) = &failure.blame {
             let is_conflict = matches!(blame, Blame::Conflict { .. }) && !consumer.is_excused();
@@ -290,7 +288,7 @@ impl Manager {
         let may_restart = is_down && !self.failing.is_passing(key.queue, cx.now);
         match &failure.blame {
             &Some(Blame::Postponed { delay }) if !delay.is_zero() && cx.state.level() >= FAILURE_POLICY_LEVEL => {
-                (history.postponed(), Fate { blame: None, delay, is_postponed: true })
+                (history.postponed(cx.now, delay), Fate { delay, is_postponed: true, ..Fate::default() })
             }
             None | Some(Blame::Postponed { .. }) => (history, Fate::default()),
             Some(Blame::Vanished | Blame::Outage { .. } | Blame::Schema { .. } | Blame::Conflict { .. })
@@ -308,7 +306,7 @@ impl Manager {
                 (History { outages, blocks_since: None, ..history }, Fate { delay, ..Fate::default() })
             }
             Some(Blame::Outage { error } | Blame::Schema { error } | Blame::Conflict { error }) => {
-                let blocks = !consumer.has_batch && self.holds_up_others(cx, key.queue, consumer);
+                let blocks = !consumer.has_batch && self.holds_up_others(cx, key, consumer);
                 let blocks_since = blocks.then(|| history.blocks_since.unwrap_or(cx.now));
                 let mut history = History { outages, blocks_since, ..history };
                 history.has_failed_in_batch |= consumer.has_batch && failure.is_of_schema();
@@ -354,7 +352,7 @@ impl Manager {
             || is(Mutant::CountsUnseenOutages);
         // A rejection without `on_return` succeeds only while no consumer holds the message.
         let delay = if is_stalled(history, cx.now) { OUTAGE_DELAY } else { Duration::ZERO };
-        Fate { blame: counts.then(|| Blame::Unknown { error: error.to_owned() }), delay, is_postponed: false }
+        Fate { blame: counts.then(|| Blame::Unknown { error: error.to_owned() }), delay, ..Fate::default() }
     }
 
     /// Updates the leader's memory for a message that returns with this fate.
@@ -371,14 +369,14 @@ impl Manager {
         if self.returned.make_room(cx.now) {
             self.end_all_passing();
         }
-        if error.is_some() {
-            history.awaited_until = self.holds_up_others(cx, key.queue, consumer).then(|| counted(cx, &key, fate).0);
+        if error.is_some() || fate.is_postponed {
+            history.awaited_until = self.holds_up_others(cx, &key, consumer).then(|| counted(cx, &key, fate).0);
         }
-        let lets_others_pass = is_outage && self.lets_others_pass(cx, key.queue, history, consumer);
+        let lets_others_pass = is_outage && history.is_suspect() && !consumer.has_batch;
         let waits = (lets_others_pass || is_outage && self.failing.is_passing(key.queue, cx.now))
             && self.may_wait(cx, key.queue, failure);
         if waits {
-            self.begin_schema_wait(cx.now, key, &mut history);
+            self.begin_schema_wait(cx, key, &mut history);
             self.failing.note_passing(key.queue, cx.now);
         } else if let Some(
             Blame::Message { .. } | Blame::Reject { .. } | Blame::Unknown { .. } | Blame::Postponed { .. },
@@ -399,7 +397,7 @@ impl Manager {
             return;
         }
         if lets_others_pass && !waits {
-            self.let_others_pass(cx, key, consumer);
+            self.let_others_pass(cx, key);
         }
     }
 
@@ -423,6 +421,7 @@ impl Manager {
     pub(super) fn note_consumed(&mut self, key: &MessageKey, origin: Origin) {
         self.returned.note_commit(key.queue, origin);
         self.failing.end_streak(key.queue);
+        self.awaited.remove(key);
         if let Some(history) = self.returned.forget(key).filter(|history| history.is_suspect()) {
             // The outage was real, and is over.
             self.end_passing(key.queue);

@@ -33,7 +33,7 @@ pub(super) enum Denied {
     /// Another connection reads the queue exclusively, or this one has lost its lease.
     NotReader,
     Paused,
-    /// The backoff or `max-rate` delays all waiting receives.
+    /// The backoff, `max-rate` or the steps after an upgrade (Q71) delay all waiting receives.
     TooEarly,
     /// Other transactions must end, or be served, first.
     BehindOthers,
@@ -45,6 +45,8 @@ pub struct Permit {
     pub(super) queue: QueueId,
     pub(super) connection: ConnectionId,
     rate: Option<Rate>,
+    /// For a receive ahead, whether only its chain is working on keys of the queue (Q74).
+    pub(super) is_alone: bool,
 }
 
 impl Permit {
@@ -85,6 +87,7 @@ impl Gate<'_> {
         }
         let is_behind = match receive {
             Receive::AtPosition => false,
+            _ if self.cx.state.is_indexing(self.queue) => return Err(Denied::TooEarly),
             Receive::Waiting(waiter) | Receive::Replay(waiter) if waiter.is_barred => true,
             Receive::Waiting(_) | Receive::Further | Receive::Ahead(_) if self.cx.state.is_replaying(self.queue) => {
                 true
@@ -100,7 +103,11 @@ impl Gate<'_> {
         if is_behind {
             return Err(Denied::BehindOthers);
         }
-        Ok(Permit { queue: self.queue, connection, rate: self.settings.and_then(|settings| settings.max_rate) })
+        let rate = self.settings.and_then(|settings| settings.max_rate);
+        let is_in = |chain: &[Xid], id| self.manager.branches.get(id).is_some_and(|it| chain.contains(&it.xid));
+        let is_alone =
+            matches!(receive, Receive::Ahead(chain) if self.manager.is_alone(self.queue, |id| is_in(chain, id)));
+        Ok(Permit { queue: self.queue, connection, rate, is_alone })
     }
 
     pub fn admit_first<'w>(&self, waiters: impl IntoIterator<Item = &'w Waiter>) -> Option<(&'w Waiter, Permit)> {
@@ -139,9 +146,9 @@ impl Gate<'_> {
     }
 
     /// An exclusive reader gets nothing while another branch holds a message of the queue, unless its commit is already
-    /// proposed (P23). A keyed queue has that rule for each key instead.
+    /// proposed (P23). With another order than the default, each key has that rule instead.
     fn is_strict(&self) -> bool {
-        self.manager.exclusive.reader(self.queue).is_some() && !self.cx.state.order_of(self.queue).is_keyed()
+        self.manager.is_read_strictly(self.cx, self.queue)
     }
 
     fn is_waiter_behind(&self, waiter: &Waiter) -> bool {

@@ -3,7 +3,7 @@
 
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{RollbackReason, Timestamp, UserId, Xid};
-use handfast_store::{Store, StoreError};
+use handfast_store::{Overlay, Store, StoreError};
 
 use super::Manager;
 use super::branch::{BranchId, LiveBranch, Phase};
@@ -62,6 +62,10 @@ impl Manager {
                 receives.entry(key.queue).or_default().insert(key);
                 self.locks.lock_since(key, Owner::Branch(id), now);
                 self.locks.note_returning(key);
+                state
+                    .key_of(&Overlay::new(store), &key)?
+                    .into_iter()
+                    .for_each(|of| self.locks.lock_key(&key, None, of));
             }
         }
         Ok(())

@@ -111,6 +111,13 @@ pub(super) enum Continuation {
         messages: Vec<MessageKey>,
         progress: super::delays::Progress,
     },
+    /// The delay of a message ends early, before it becomes a dead letter for holding up others (Q73).
+    LastTry {
+        key: MessageKey,
+    },
+    IndexKeys {
+        queue: QueueId,
+    },
     RejectSetAside {
         request: RequestId,
         message: (MessageId, MessageKey),
@@ -190,6 +197,8 @@ impl Continuation {
             | Continuation::Sweep { .. }
             | Continuation::SweepFreed { .. }
             | Continuation::Due { .. }
+            | Continuation::LastTry { .. }
+            | Continuation::IndexKeys { .. }
             | Continuation::Distribute { .. }
             | Continuation::OpenOutgoing { .. }
             | Continuation::Expire { .. } => None,

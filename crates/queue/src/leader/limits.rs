@@ -90,8 +90,7 @@ pub const DELIVERY_MESSAGE_BYTES: usize = 256;
 /// The maximum number of keys in one queue's ready window. A single scan of the store fills the window.
 pub const READY_KEYS_MAX: usize = 256;
 
-/// Delayed messages that one queue's window tracks. If there are more, the queue waits for the first of them: after so
-/// many failures in the last minute, the next message would fail too.
+/// Delayed messages that one queue's window tracks. Further ones give up their positions (Q11).
 pub const DELAYED_KEYS_MAX: usize = 1_024;
 
 /// The selectors that take turns at a queue with `max-rate` or `max-active`.
@@ -100,8 +99,8 @@ pub const TURNS_MAX: usize = 32;
 /// How far a queue with `max-rate` catches up after a late delivery. Without it, every late timer would lower the rate.
 pub const RATE_TOLERANCE: Duration = Duration::from_millis(20);
 
-/// The longest retry delay for which a failed message keeps its position. After a longer delay, it returns at the end
-/// of its queue (Q11).
+/// The longest retry delay for which a message that others pass keeps its position (Q11), and the longest sum of the
+/// delays that a consumer asks for (Q38).
 pub const RETRY_IN_PLACE_MAX: Duration = Duration::from_secs(60);
 
 /// How many windows are cached for queues without waiting receives. The least recently used window is evicted (G7).
@@ -222,12 +221,17 @@ pub const SCHEMA_WAIT_MAX: Duration = Duration::from_secs(60);
 /// The longest backoff of a queue in an outage (Q35), and the least delay of a message whose failure does not count.
 pub const OUTAGE_DELAY: Duration = Duration::from_secs(1);
 
-/// How long a message keeps its position although its databases answer the server, because a consumer's pool may still
-/// have connections from before a restart (Q34).
-pub const RECONNECT_TIME: Duration = Duration::from_secs(5);
+/// A message without a key becomes a dead letter when it has held up others for so long, and has so many counted
+/// failures (Q73).
+pub const UNBLOCKED_AFTER: Duration = Duration::from_secs(60);
+pub const FAILURES_BEFORE_UNBLOCK: u32 = 3;
 
-/// How long receives keep the order after a marker could not be checked. The next check ends within 15 seconds (Q34).
-pub const RECHECK_TIME: Duration = Duration::from_secs(20);
+/// The failed messages of all queues for which the leader remembers since when a receive waits.
+pub const AWAITED_MAX: usize = 16_384;
+
+/// How long a lone consumer waits for a key that a finished transaction still holds (Q74). A commit takes less, and a
+/// database that is down must hold up only its keys.
+pub const HELD_KEY_WAIT: Duration = Duration::from_secs(1);
 
 /// The error texts of returned messages that the leader remembers, and the queues with failures. Each takes up to 2 KiB.
 pub const ERRORS_MAX: usize = 4_096;

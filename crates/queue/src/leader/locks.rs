@@ -7,7 +7,7 @@ use handfast_protocol::Timestamp;
 
 use super::branch::BranchId;
 use crate::command::RemovalFate;
-use crate::{MessageKey, QueueId};
+use crate::{MessageKey, QueueId, QueueKey, Turn};
 
 /// The holder of a locked message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,6 +24,18 @@ pub(super) struct Lock {
     pub purge: Option<RemovalFate>,
     /// When a branch received the message. It has no meaning for a command.
     pub since: Timestamp,
+    /// The key that the lock holds too, with the message's turn.
+    pub key: Option<(QueueKey, Turn)>,
+}
+
+/// The lock on a key. It lasts until each message of its holder has left or returned.
+#[derive(Debug, Clone, Copy)]
+struct KeyLock {
+    /// `None` after the rollback of a prepared branch.
+    branch: Option<BranchId>,
+    messages: usize,
+    /// Whether a search has skipped the key, and must be told of its release.
+    is_awaited: bool,
 }
 
 /// All locks, in the order of the messages.
@@ -34,6 +46,11 @@ pub(super) struct Locks {
     by_queue: BTreeMap<QueueId, usize>,
     /// The messages of rollbacks that are not complete, and of lost consumers. They may return to their positions.
     returning: BTreeSet<MessageKey>,
+    /// The messages without a key that have failed before.
+    retried: BTreeSet<MessageKey>,
+    keys: BTreeMap<QueueKey, KeyLock>,
+    /// The awaited keys that were released in this step.
+    pub released_keys: Vec<QueueKey>,
 }
 
 impl Locks {
@@ -42,9 +59,46 @@ impl Locks {
     }
 
     pub fn lock_since(&mut self, key: MessageKey, owner: Owner, since: Timestamp) {
-        let before = self.held.insert(key, Lock { owner, purge: None, since });
+        let before = self.held.insert(key, Lock { owner, purge: None, since, key: None });
         assert!(before.is_none(), "{key:?} is locked by {before:?} and was given to {owner:?}");
         *self.by_queue.entry(key.queue).or_default() += 1;
+    }
+
+    /// Extends the lock of a message to its key.
+    pub fn lock_key(&mut self, place: &MessageKey, branch: Option<BranchId>, (key, turn): (QueueKey, Turn)) {
+        self.held.get_mut(place).expect("the message is locked first").key = Some((key, turn));
+        self.keys.entry(key).or_insert(KeyLock { branch, messages: 0, is_awaited: false }).messages += 1;
+    }
+
+    /// Whether the key is locked, and not by `branch`.
+    pub fn excludes(&self, key: &QueueKey, branch: Option<BranchId>) -> bool {
+        self.keys.get(key).is_some_and(|lock| branch.is_none() || lock.branch != branch)
+    }
+
+    pub fn branch_of(&self, key: &QueueKey) -> Option<BranchId> {
+        self.keys.get(key)?.branch
+    }
+
+    pub fn await_key(&mut self, key: &QueueKey) {
+        self.keys.get_mut(key).into_iter().for_each(|lock| lock.is_awaited = true);
+    }
+
+    /// The locked keys of a queue, each with its branch.
+    pub fn keys(&self, queue: QueueId) -> impl Iterator<Item = (QueueKey, Option<BranchId>)> {
+        self.keys.range(QueueKey::all_of(queue)).map(|(key, lock)| (*key, lock.branch))
+    }
+
+    pub fn is_held_by(&self, key: &MessageKey, branch: Option<BranchId>) -> bool {
+        branch.is_some_and(|branch| self.get(key).is_some_and(|lock| lock.owner == Owner::Branch(branch)))
+    }
+
+    pub fn note_retried(&mut self, key: MessageKey) {
+        self.retried.insert(key);
+    }
+
+    pub fn retried(&self, queue: QueueId) -> impl Iterator<Item = MessageKey> {
+        let (from, through) = super::purge::full_range(queue);
+        self.retried.range(from..=through).copied()
     }
 
     /// Transfers a lock to another owner, preserving any pending purge.
@@ -64,6 +118,15 @@ impl Locks {
     pub fn release(&mut self, key: &MessageKey) -> Lock {
         let lock = self.held.remove(key).expect("whoever unlocks a message has locked it");
         self.returning.remove(key);
+        self.retried.remove(key);
+        if let Some((key, _)) = lock.key {
+            let held = self.keys.get_mut(&key).expect("a key is locked with its message");
+            held.messages -= 1;
+            if held.messages == 0 {
+                self.released_keys.extend(held.is_awaited.then_some(key));
+                self.keys.remove(&key);
+            }
+        }
         let count = self.by_queue.get_mut(&key.queue).expect("a queue with a lock is counted");
         *count -= 1;
         if *count == 0 {
@@ -99,7 +162,7 @@ impl Locks {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.held.is_empty()
+        self.held.is_empty() && self.keys.is_empty()
     }
 
     /// Returns the locks in `from..=through`.

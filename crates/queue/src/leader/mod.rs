@@ -22,6 +22,7 @@
 mod activity;
 mod ahead;
 mod applied;
+mod awaiting;
 mod batches;
 mod bodies;
 mod branch;
@@ -51,6 +52,7 @@ mod foreign;
 mod gate;
 mod gauges;
 mod held;
+mod holding_up;
 mod idempotent_sends;
 mod in_flight;
 mod invariants;
@@ -76,6 +78,7 @@ mod readers;
 mod ready;
 mod receive_at;
 mod receives;
+mod refill;
 mod refusal;
 mod rejected_sends;
 mod remotes;
@@ -94,6 +97,7 @@ mod scheduled;
 mod schema_waits;
 mod search;
 mod selecting;
+mod selecting_keys;
 mod send_digests;
 mod senders;
 mod sends;
@@ -157,6 +161,7 @@ use exclusive::ExclusiveReaders;
 use expiry::Expiry;
 use failing::Failing;
 use failures::Failures;
+use holding_up::Awaited;
 use in_flight::InFlight;
 use journals::JournalChecks;
 use locks::Locks;
@@ -196,6 +201,7 @@ pub struct Manager {
     turns: Turns,
     returned: Returned,
     passed: Passed,
+    awaited: Awaited,
     schema_waits: SchemaWaits,
     failures: Failures,
     /// Prepared branches whose commit has been proposed, though perhaps not yet applied (P23).
@@ -270,6 +276,7 @@ impl Manager {
             turns: Turns::default(),
             returned: Returned::default(),
             passed: Passed::default(),
+            awaited: Awaited::default(),
             schema_waits: SchemaWaits::default(),
             failures: Failures::default(),
             committing: Vec::new(),

@@ -6,8 +6,10 @@ use std::time::Duration;
 use handfast_protocol::{Caller, Order, QueueName, Timestamp};
 use handfast_store::StoreError;
 
+use super::awaiting::has_key;
 use super::context::{Reply, StepContext};
-use super::limits::RECEIVE_BYTES;
+use super::event::earlier;
+use super::limits::{RECEIVE_BYTES, SEARCH_SKIPS_MAX};
 use super::queues::{PageSize, named};
 use super::timers::Timer;
 use super::waiting::WaitId;
@@ -211,23 +213,28 @@ impl Manager {
         after: Option<MessageKey>,
         held: bool,
     ) -> Result<(Option<Received>, Option<Timestamp>), StoreError> {
-        let awaited = self.waiting.wait_list(queue).filter(|waiter| waiter.in_order).count();
-        let (mut from, mut delays) = (after, Vec::new());
-        while let Some(found) = self.first_shown(cx, (queue, name), from, held)? {
-            let returning = self.returning_before(cx.state, found.key).filter(|key| from < Some(*key));
-            delays.extend(returning.map(|_| cx.now));
-            let until = cx.state.status(cx.store, &found.key)?.not_before;
-            delays.extend((until > cx.now).then_some(until));
-            if delays.len() > awaited {
-                break;
+        let is_strict = cx.state.order_of(queue) == Order::Strict;
+        let passes = !is_strict && self.waiting.wait_list(queue).any(|waiter| !waiter.passes_failed);
+        let (mut from, mut next) = (after, None);
+        for _ in 0..SEARCH_SKIPS_MAX {
+            let Some(found) = self.first_shown(cx, (queue, name), from, held)? else { break };
+            for key in self.returning_before(cx.state, found.key).filter(|key| from < Some(*key) && !passes) {
+                if is_strict || !has_key(cx, &key)? {
+                    return Ok((None, Some(cx.now)));
+                }
             }
-            if until <= cx.now {
+            let until = cx.state.status(cx.store, &found.key)?.not_before;
+            let has_key = !is_strict && has_key(cx, &found.key)?;
+            if until <= cx.now && (!has_key || after.is_some() || cx.state.is_first(cx.store, &found.key)?) {
                 return Ok((Some(found), None));
+            }
+            next = earlier(next, Some(until).filter(|until| *until > cx.now));
+            if !passes && !has_key {
+                break;
             }
             from = Some(found.key);
         }
-        let next = delays.iter().copied().filter(|until| *until > cx.now).min();
-        Ok((None, next.or(delays.first().copied())))
+        Ok((None, next))
     }
 
     fn first_shown(

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use handfast_protocol::{ConnectionId, Outcome, RequestId, RollbackReason, Timestamp, UserId, Xid};
+use handfast_mutants::{Mutant, is};
+use handfast_protocol::{ConnectionId, Outcome, RequestId, RollbackReason, UserId, Xid};
+use handfast_store::Overlay;
 
 use super::applied::ANY_DEAD_LETTER;
 use super::branch::{LiveBranch, Phase};
@@ -116,13 +118,10 @@ impl Manager {
         }
     }
 
-    /// Makes every receive wait for the messages of a branch whose database cannot be reached, as one in order does (Q34).
-    pub fn await_database(&mut self, state: &State, now: Timestamp, xid: &Xid) {
+    /// Makes receives in order wait for the messages of a prepared branch whose database cannot be reached (Q34).
+    pub fn await_database(&mut self, state: &State, xid: &Xid) {
         let prepared = state.branch(xid).into_iter().flat_map(|branch| &branch.receives);
-        self.failures.in_doubt.extend(prepared.clone());
-        for key in self.locks_of(xid).iter().chain(prepared) {
-            self.failing.note_cut_off(key.queue, now);
-        }
+        self.failures.in_doubt.extend(prepared.filter(|_| !is(Mutant::PassesInRestart)));
     }
 
     /// The queue's messages before `key` that are locked, but may return although no consumer works on them.
@@ -146,6 +145,10 @@ impl Manager {
         for key in &keys {
             self.ready.touch(key.queue, |window| window.forget(key));
             self.locks.lock(*key, Owner::Command);
+            // An error of the store is fatal when the message is next read.
+            if let Ok(Some(of)) = cx.state.key_of(&Overlay::new(cx.store), key) {
+                self.locks.lock_key(key, None, of);
+            }
         }
         // The consumer of an earlier epoch is unknown.
         let consumer = self.failures.prepared.remove(xid).unwrap_or(Consumer::new(UserId::ADMINISTRATOR));

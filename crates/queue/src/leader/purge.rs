@@ -194,6 +194,12 @@ impl Manager {
         } else {
             through
         };
+        if kind == Kind::Move {
+            // The step may move messages of lower priorities first, for the sake of their keys (Q70).
+            let lower = MessageKey { priority_level: through.priority_level + 1, sequence: 0, ..through };
+            let keyed = self.locks.range(lower, full_range(from.queue).1).filter(|(_, lock)| lock.key.is_some());
+            locked.extend(keyed.map(|(key, _)| *key).take(16 * SWEEP_LOCKED_MAX));
+        }
         let batch = if kind == Kind::Move { MOVE_BATCH } else { REMOVE_BATCH };
         let limit = u32::try_from(left.min(batch as u64)).expect("a batch is small");
         let command = Command::Sweep { queue: from.queue, from, through, limit, locked: locked.clone(), fate };
@@ -209,7 +215,8 @@ impl Manager {
         locked: &[MessageKey],
         result: Result<Done, Refused>,
     ) -> Result<(), StoreError> {
-        let behind_locks = if cx.state.order_of(queue).is_keyed() { self.count_behind_locks(cx, queue)? } else { 0 };
+        let is_move = self.removals.first_mut(queue).is_some_and(|first| first.kind == Kind::Move);
+        let behind_locks = if is_move { self.count_behind_locks(cx, queue)? } else { 0 };
         let first = self.removals.first_mut(queue).expect("the removal that stepped is first in line");
         first.behind_locks = behind_locks;
         let (fate, first_is_move) = (first.fate, first.kind == Kind::Move);

@@ -94,7 +94,7 @@ impl Manager {
         if !is_ordinary && SettingsInForce::default().changed(&changes).is_ok_and(|after| after.public) {
             return Err(RequestRefused::NeverPublic { name: name.clone() }.into());
         }
-        let sets_keys = SettingsInForce::default().changed(&changes).is_ok_and(|after| after.order.is_keyed());
+        let sets_keys = SettingsInForce::default().changed(&changes).is_ok_and(|after| after.order != Order::Queue);
         if sets_keys && (queue.is_outgoing() || queue == QueueId::DEAD_LETTER) {
             return Err(RequestRefused::NeverKeyed { name: name.clone() }.into());
         }

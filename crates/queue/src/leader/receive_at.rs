@@ -1,6 +1,6 @@
 //! Receives the message at a given position.
 
-use handfast_protocol::{Caller, QueueName, Xid};
+use handfast_protocol::{Caller, Order, QueueName, Xid};
 
 use super::context::{Reply, StepContext};
 use super::gate::{Denied, Receive};
@@ -12,8 +12,8 @@ use super::{Manager, RequestRefused, Response};
 use crate::{MessageKey, QueueKey};
 
 impl Manager {
-    /// Receives exactly this message, or fails immediately. It never waits, and ignores the queue's order, but not
-    /// the order of a key.
+    /// Receives exactly this message, or fails immediately. It never waits, and passes other messages, except in
+    /// strict order. It takes no key that another transaction holds.
     pub(super) fn receive_at(
         &mut self,
         cx: &mut StepContext<'_>,
@@ -42,8 +42,9 @@ impl Manager {
         let Some(message) = message.filter(|_| self.is_free(cx, &key)) else {
             return Err(RequestRefused::NotAt { name: name.clone(), key }.into());
         };
-        if let Some(hash) = message.key_hash(record.order())
-            && self.next_of_key(cx, Some(id), QueueKey { queue: record.id, hash })? != Some(key)
+        if let Some(of) = cx.state.key_hash(&key, &message).map(|hash| QueueKey { queue: record.id, hash })
+            && (self.is_key_held(cx, of, Some(id))
+                || record.order() == Order::Strict && self.next_of_key(cx, Some(id), of)? != Some(key))
         {
             return Err(RequestRefused::BehindKey { name: name.clone(), key }.into());
         }

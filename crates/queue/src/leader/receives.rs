@@ -11,6 +11,7 @@ use super::limits::{OVERDUE_RETRY, RECEIVE_BYTES, TRANSACTION_BYTES_MAX, WAITING
 use super::queues::receivable;
 use super::timers::Timer;
 use super::waiting::{WaitId, Waiter};
+use super::window::Window;
 use super::{Manager, RequestRefused, Response};
 use crate::{KeyHash, QueueId};
 
@@ -22,7 +23,7 @@ impl Manager {
         caller: &Caller,
         xid: Option<&Xid>,
         name: &QueueName,
-        (wait, in_order): (Duration, bool),
+        (wait, passes_failed): (Duration, bool),
         batch: Option<&Batch>,
     ) -> Reply {
         let (branch, is_barred) = match xid {
@@ -33,7 +34,7 @@ impl Manager {
                     return Err(RequestRefused::TransactionTooLarge { xid: xid.clone(), limit }.into());
                 }
                 branch.consumer.origin.1 = self.failures.host;
-                branch.consumer.in_order |= in_order;
+                branch.consumer.in_order |= !passes_failed;
                 (Some(id), branch.is_full)
             }
             None => (None, false),
@@ -63,12 +64,12 @@ impl Manager {
             batch,
             key,
             selector,
-            in_order,
+            passes_failed,
             is_barred,
         });
         self.serve(cx, queue)?;
         if let Some(waiter) = self.waiting.get(id) {
-            if wait.is_zero() && !self.is_searching_for(waiter) {
+            if wait.is_zero() && !self.is_searching_for(cx, waiter) {
                 self.end_wait(cx, id, Ok(Response::NoMessage));
             } else {
                 self.timers.set(deadline, Timer::Receive(id));
@@ -88,12 +89,12 @@ impl Manager {
             return Err(RequestRefused::ChoiceInStrictOrder { name: name.clone() });
         }
         let Some(selector) = &batch.selector else {
-            if batch.order_key.is_some() && !cx.state.order_of(queue).is_keyed() {
+            if batch.order_key.is_some() && !cx.state.counts_keys(queue) {
                 return Err(RequestRefused::NotKeyed { name: name.clone() });
             }
             return Ok((batch.order_key.as_deref().map(KeyHash::of), None));
         };
-        if let Some(key) = Manager::selected_key(cx, (queue, name), selector)? {
+        if let Some(key) = selector.key(cx.state.order_of(queue)).filter(|_| cx.state.counts_keys(queue)) {
             return Ok((Some(KeyHash::of(&key)), None));
         }
         let in_use = |queue, selector: &Selector| self.waiting.selecting(queue, selector, WaitId(0)).next().is_some();
@@ -102,13 +103,14 @@ impl Manager {
     }
 
     /// Until the search finishes, it is unknown whether the queue has a message for the receive. A backoff postpones the
-    /// search (Q35).
-    fn is_searching_for(&self, waiter: &Waiter) -> bool {
+    /// search (Q35), and so do the steps after an upgrade (Q71) and the wait for a held key (Q74).
+    fn is_searching_for(&self, cx: &StepContext<'_>, waiter: &Waiter) -> bool {
+        let awaits_key = |window: &Window| window.key_waits.values().any(|(_, until)| *until > cx.now);
         match &waiter.selector {
-            _ if self.failing.backoff(waiter.queue).is_some() => true,
+            _ if self.failing.backoff(waiter.queue).is_some() || cx.state.is_indexing(waiter.queue) => true,
             _ if self.replaying.contains(&waiter.queue) => false,
             Some(selector) => self.cursors.get(waiter.queue, selector).is_some_and(|cursor| cursor.is_searching),
-            None => self.ready.get(waiter.queue).is_some_and(|window| window.unfinished),
+            None => self.ready.get(waiter.queue).is_some_and(|window| window.unfinished || awaits_key(window)),
         }
     }
 
@@ -211,7 +213,7 @@ impl Manager {
             self.serve(cx, queue)?;
         }
         let Some(waiter) = self.waiting.get(id) else { return Ok(()) };
-        if self.is_searching_for(waiter) {
+        if self.is_searching_for(cx, waiter) {
             let queue = waiter.queue;
             let again = self.failing.backoff(queue).unwrap_or_else(|| cx.now.after(OVERDUE_RETRY));
             let mut waiter = self.waiting.remove(id).expect("it was found above");

@@ -4,7 +4,7 @@ use std::fmt;
 
 use handfast_protocol::limits::{DELAY_MAX, TEMPORARY_QUEUES_MAX, TEMPORARY_QUOTA_MAX};
 use handfast_protocol::{
-    DeadLetterReason, MessageId, Order, Outcome, Priority, QueueName, RemoteName, RollbackReason, Xid, exact_byte_count,
+    DeadLetterReason, MessageId, Outcome, Priority, QueueName, RemoteName, RollbackReason, Xid, exact_byte_count,
 };
 
 use super::limits::CURSORS_PER_QUEUE_MAX;
@@ -211,17 +211,12 @@ pub enum RequestRefused {
     #[error("message {} of queue {name} is held by transaction {xid}", place(key))]
     HeldBy { name: QueueName, key: MessageKey, xid: Xid },
     #[error(
-        "message {} of queue {name} waits for an earlier message of its key; see: handfast queue keys {name}",
+        "message {} of queue {name} waits for another message of its key; see: handfast queue keys {name}",
         place(key)
     )]
     BehindKey { name: QueueName, key: MessageKey },
-    #[error("queue {name} is not ordered by key; while it is empty, run: handfast queue set {name} --order key")]
+    #[error("keys do not count in {name}, because it is a subqueue, or a member of the cluster is not upgraded yet")]
     NotKeyed { name: QueueName },
-    #[error(
-        "queue {name} is ordered by key, and skipping messages would break that order; its only selector is {} = 'KEY'",
-        if *order == Order::Key { "JMSXGroupID" } else { "JMSCorrelationID" }
-    )]
-    SelectorOfKeyed { name: QueueName, order: Order },
     #[error("queue {name} has strict order, so a receive cannot skip messages; omit the selector or the key")]
     ChoiceInStrictOrder { name: QueueName },
     #[error(

@@ -28,7 +28,7 @@ pub(super) struct Removal {
     /// requested, one range per priority level. A delete covers the whole queue.
     pub ranges: VecDeque<(MessageKey, MessageKey)>,
     pub removed: u64,
-    /// In a keyed queue, the messages of the keys that were held after the last step. A move leaves them.
+    /// The messages that were locked, or whose keys were held, after the last step. A move leaves them.
     pub behind_locks: u64,
     /// The number of messages that may still be removed.
     pub left: u64,

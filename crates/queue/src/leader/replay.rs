@@ -140,9 +140,7 @@ impl Manager {
     pub(super) fn follow_replay(&mut self, state: &State) {
         self.dirty_queues.extend(state.ordered_replay().and_then(|replay| Some(replay.next?.queue)));
         for queue in self.replaying.extract_if(.., |queue| !state.is_replaying(*queue)).collect::<Vec<_>>() {
-            self.waiting.recheck_keys(queue);
-            self.cursors.rewind(queue);
-            self.search_anew(queue);
+            self.keys_reordered(queue);
         }
     }
 
@@ -156,8 +154,8 @@ impl Manager {
         self.end_waits_for_more(cx, queue);
         let Some(key) = self.next_replayed(cx, queue) else { return Ok(None) };
         let Some(message) = cx.state.message(cx.store, &key)? else { return Ok(None) };
-        let (status, order) = (cx.state.status(cx.store, &key)?, cx.state.order_of(queue));
-        let hash = message.key_hash(order);
+        let status = cx.state.status(cx.store, &key)?;
+        let hash = cx.state.key_hash(&key, &message);
         if let Some(to_dead_letter) = status.purge {
             self.ready.touch(queue, |window| window.forget(&key));
             self.sweep_freed(cx, key, purge_fate(to_dead_letter));
@@ -166,7 +164,7 @@ impl Manager {
         if status.not_before > cx.now {
             return Ok(Some(status.not_before));
         }
-        if hash.map_or(Ok(false), |hash| self.is_key_held(cx, QueueKey { queue, hash }))? {
+        if hash.is_some_and(|hash| self.is_key_held(cx, QueueKey { queue, hash }, None)) {
             return Ok(None);
         }
         let selectable = message.selectable(self.date_offset);
@@ -181,13 +179,7 @@ impl Manager {
             self.waiting.choosing(queue).chain(self.waiting.wait_list(queue)).filter(accepts).find_map(admitted);
         if let Some((wait, permit)) = first {
             self.ready.touch(queue, |window| window.forget(&key));
-            self.dispatch(
-                cx,
-                &mut Search::new(queue, order),
-                wait,
-                permit,
-                (key, Box::new(Reading { message, status })),
-            )?;
+            self.dispatch(cx, &mut Search::new(queue), wait, permit, (key, Box::new(Reading { message, status })))?;
         }
         Ok(None)
     }
@@ -195,12 +187,6 @@ impl Manager {
     fn next_replayed(&self, cx: &StepContext<'_>, queue: QueueId) -> Option<MessageKey> {
         let replay = cx.state.ordered_replay().filter(|replay| replay.committing.is_none())?;
         replay.next.filter(|key| key.queue == queue && self.is_free(cx, key))
-    }
-
-    /// Whether a transaction from before the replay still has messages of the key.
-    fn is_key_held(&self, cx: &StepContext<'_>, key: QueueKey) -> Result<bool, StoreError> {
-        let front = cx.state.key_front(cx.store, key)?;
-        Ok(cx.state.key_holder(&key).is_some() || front.is_some_and(|front| !self.is_free(cx, &front.first)))
     }
 
     /// Ends the receives of transactions that have a message already, so that they commit without waiting (Q61).

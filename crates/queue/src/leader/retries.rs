@@ -14,6 +14,8 @@ use super::limits::{
 use super::returned::History;
 use crate::{GroupId, MessageKey, QueueId, Status};
 
+const POSTPONED: &str = "the consumer has asked for this delay";
+
 /// The state of a message that has failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Retry {
@@ -47,7 +49,7 @@ impl Manager {
             let waits_until = self.failing.backoff(key.queue).max(self.schema_waits.next_try(&key));
             let next = status.not_before.max(waits_until.unwrap_or_default());
             let error = self.returned.error(history).unwrap_or(&status.error);
-            let error = if is_postponed { "the consumer has asked for this delay" } else { error }.to_owned();
+            let error = if is_postponed { POSTPONED } else { error }.to_owned();
             Retry { error, failures, next_try_at: (next > now).then_some(next) }
         })
     }
@@ -97,7 +99,14 @@ impl Manager {
         };
         let Some((id, key)) = message else {
             let Some(streak) = streak.filter(|it| cx.now.since(it.last_at) < FAILURES_REPORTED_FOR) else {
-                return Ok(None);
+                return Ok(self.find_holding_up(cx, queue)?.map(|(id, key, since)| {
+                    let cause = match cx.state.holder(&key) {
+                        Some(xid) => format!("its transaction {xid} is in doubt"),
+                        None if self.returned.of(&key).postponements > 0 => POSTPONED.to_owned(),
+                        None => "it has not been processed again".to_owned(),
+                    };
+                    Finding { message: Some((id, key)), error: format!("others wait for a message: {cause}"), since }
+                }));
             };
             let error = format!("{} ({} messages since the last commit)", streak.error, streak.messages);
             return Ok(Some(Finding { message: None, error, since: streak.since }));
@@ -123,8 +132,7 @@ impl Manager {
         for (place, history) in all.filter(|(_, history)| is_wanted(history)) {
             let mut held_up = 1;
             if let Some(place) = place.filter(|_| errors.len() < RETRIES_EXAMINED_MAX)
-                && cx.state.order_of(queue).is_keyed()
-                && let Some(key) = cx.state.key_of(&Overlay::new(cx.store), place)?
+                && let Some((key, _)) = cx.state.key_of(&Overlay::new(cx.store), place)?
             {
                 held_up = cx.state.key_front(cx.store, key)?.map_or(1, |front| front.messages);
             }

@@ -4,6 +4,7 @@
 use core::net::IpAddr;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use handfast_protocol::{MessageId, Timestamp, UserId};
 
@@ -20,6 +21,12 @@ pub(super) struct History {
     pub deliveries: u32,
     /// The returns with a delay that the consumer has asked for (Q38).
     pub postponements: u32,
+    pub postponed_for: Duration,
+    /// The first of these returns.
+    pub postponed_since: Option<Timestamp>,
+    /// The counted failures since the last postponement or outage, and the time of the first (Q73).
+    pub counted: u32,
+    pub counted_since: Timestamp,
     pub first_returned_at: Timestamp,
     /// The returns with a blame, the time of the first, and the number of the last.
     pub failures: u32,
@@ -31,11 +38,10 @@ pub(super) struct History {
     pub was_dropped: bool,
     /// Whether its batch has failed without a count, so that it must come alone (Q30).
     pub has_failed_in_batch: bool,
-    /// If other messages had to wait for it after its last failure, the end of its retry delay.
+    /// If other messages had to wait for it after its last failure or postponement, the end of its retry delay.
     pub awaited_until: Option<Timestamp>,
-    /// The returns that were put down to an outage since a resource was last seen down, and the time of the first.
+    /// The returns that were put down to an outage since a resource was last seen down.
     pub outages: u32,
-    pub outages_since: Timestamp,
     /// Since when other messages have had to wait for it, in an outage that the server does not see (P134).
     pub blocks_since: Option<Timestamp>,
     /// Since when each of its failures has been that of an optimistic lock (P191).
@@ -51,10 +57,21 @@ pub(super) struct History {
 
 impl History {
     /// The history after a postponement, which ends a run of failures.
-    pub fn postponed(self) -> History {
+    pub fn postponed(self, now: Timestamp, delay: Duration) -> History {
         let History { deliveries, first_returned_at, failures, failure_number, .. } = self;
         let postponements = self.postponements.saturating_add(1);
-        History { deliveries, postponements, first_returned_at, failures, failure_number, ..History::default() }
+        let (postponed_for, postponed_since) =
+            (self.postponed_for.saturating_add(delay), self.postponed_since.or(Some(now)));
+        History {
+            deliveries,
+            postponements,
+            postponed_for,
+            postponed_since,
+            first_returned_at,
+            failures,
+            failure_number,
+            ..History::default()
+        }
     }
 
     /// Whether the message has failed in so many outages that it may be their cause.
@@ -83,6 +100,10 @@ pub(super) struct Returned {
 impl Returned {
     pub fn of(&self, key: &MessageKey) -> History {
         self.by_key.get(key).copied().unwrap_or_default()
+    }
+
+    pub fn contains(&self, key: &MessageKey) -> bool {
+        self.by_key.contains_key(key)
     }
 
     /// Like [`Returned::of`], but also finds a message that was set aside.

@@ -1,18 +1,20 @@
 //! Scheduled messages, which wait in a queue's `+later` part. They move to the queue when they are due, and can be
 //! cancelled until then.
 
+use std::time::Duration;
+
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{Caller, MessageId, QueueName, QueuePart, Timestamp, Xid};
+use handfast_protocol::{Caller, MessageId, QueueName, QueuePart, Xid};
 
 use super::context::{Reply, StepContext, Stop};
 use super::dispatch::Search;
 use super::in_flight::Continuation;
-use super::limits::RETRY_IN_PLACE_MAX;
+use super::limits::{RETRY_IN_PLACE_MAX, SPREAD_STEP_MAX, SPREAD_STEPS};
 use super::locks::Owner;
 use super::queues::{named, receivable};
-use super::window::WindowEntry;
+use super::window::{Window, WindowEntry};
 use super::{Manager, RequestRefused, Response};
-use crate::{Command, Done, MessageKey, QueueId, Refused};
+use crate::{Command, Done, MessageKey, QueueId, Refused, Status};
 
 impl Manager {
     /// Cancels a scheduled message by receiving it by id. The cancellation takes effect when its transaction commits,
@@ -61,24 +63,37 @@ impl Manager {
         self.expiry.mark_stale();
     }
 
-    /// Locks a failed message for its move to `+later`, if its retry is far away (Q11), and returns whether it has. With
-    /// an exclusive reader or a receive in order, the message keeps its position instead.
+    /// Whether failed messages of the queue can give up their positions.
+    pub(super) fn may_set_aside(&self, queue: QueueId) -> bool {
+        queue.part().is_none() && queue != QueueId::DEAD_LETTER && self.exclusive.reader(queue).is_none()
+    }
+
+    /// Locks a delayed message without a key for its move to `+later`, if its retry is far away or the window has too
+    /// many (Q11), and returns whether it has. A receive in order leaves it in place, unless no failure explains so long a
+    /// delay: then the leader has changed between a postponement and its move (Q38).
     pub(super) fn set_aside(
         &mut self,
-        now: Timestamp,
+        cx: &StepContext<'_>,
         search: &mut Search,
         (key, id): (MessageKey, MessageId),
-        until: Timestamp,
+        status: &Status,
     ) -> bool {
-        let is_plain = key.queue.part().is_none() && key.queue != QueueId::DEAD_LETTER;
-        let in_order = search.awaited.is_some() && !is(Mutant::SetsAsideInOrder);
-        let moves = until.since(now) > RETRY_IN_PLACE_MAX
-            && is_plain
-            && !in_order
-            && self.exclusive.reader(key.queue).is_none();
+        let delay = status.not_before.since(cx.now);
+        let is_too_long = if search.in_order && !is(Mutant::SetsAsideInOrder) {
+            let retry = cx.state.queue(key.queue).map(|queue| &queue.settings.retry);
+            let Status { attempts, abandoned, .. } = *status;
+            let steps = [attempts, abandoned.saturating_sub(1), attempts.max(abandoned).saturating_add(1)];
+            let longest = steps.into_iter().filter_map(|step| Some(retry?.after(step))).max().unwrap_or_default();
+            let spread = if abandoned > 1 { SPREAD_STEP_MAX * SPREAD_STEPS } else { Duration::ZERO };
+            delay > longest.max(RETRY_IN_PLACE_MAX).saturating_add(spread)
+        } else {
+            delay > RETRY_IN_PLACE_MAX || self.ready.get(key.queue).is_some_and(Window::delays_full)
+        };
+        let moves = is_too_long && self.may_set_aside(key.queue);
         if moves {
             self.locks.lock(key, Owner::Command);
             self.returned.set_aside(&key, id);
+            self.awaited.remove(&key);
             search.deferred.push(key);
         }
         moves

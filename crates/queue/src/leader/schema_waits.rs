@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use handfast_protocol::Timestamp;
-use handfast_protocol::settings::RetryDelays;
 use handfast_store::StoreError;
 
 use super::Manager;
+use super::awaiting::has_key;
 use super::context::StepContext;
 use super::limits::{
     ROUND_FOLLOWERS, ROUND_GAP_FACTOR, ROUND_GAP_MAX, ROUND_GAP_STEP, SCHEMA_ERRORS_MAX, SCHEMA_WAIT_FIRST,
@@ -25,6 +25,7 @@ pub(super) struct SchemaWaits(BTreeMap<QueueId, QueueWaits>);
 #[derive(Debug, Clone)]
 struct QueueWaits {
     by_error: BTreeMap<GroupId, Group>,
+    without_key: BTreeSet<MessageKey>,
     round_began_at: Timestamp,
     gap: Duration,
     /// When the next round begins if the queue has no other message to deliver, and if it has.
@@ -61,6 +62,12 @@ impl SchemaWaits {
         self.groups(key.queue).any(|group| group.by_position.contains_key(key))
     }
 
+    /// The first in the queue. Messages with keys count only if asked for.
+    pub fn first(&self, queue: QueueId, with_keys: bool) -> Option<MessageKey> {
+        let waits = self.0.get(&queue)?;
+        if with_keys { self.groups(queue).filter_map(Group::oldest).min() } else { waits.without_key.first().copied() }
+    }
+
     /// The earliest time at which a waiting message is tried by itself.
     pub fn next_try(&self, key: &MessageKey) -> Option<Timestamp> {
         let round = self.next_round(key.queue, true)?;
@@ -74,6 +81,7 @@ impl SchemaWaits {
 
     pub fn remove(&mut self, key: &MessageKey) {
         let Some(waits) = self.0.get_mut(&key.queue) else { return };
+        waits.without_key.remove(key);
         waits.by_error.retain(|_, group| {
             if let Some(due) = group.by_position.remove(key) {
                 group.by_time.remove(&(due, *key));
@@ -102,6 +110,7 @@ impl SchemaWaits {
         let gap = ROUND_GAP_STEP.saturating_mul(earlier_waits.saturating_add(1)).min(ROUND_GAP_MAX);
         let waits = self.0.entry(key.queue).or_insert_with(|| QueueWaits {
             by_error: BTreeMap::new(),
+            without_key: BTreeSet::new(),
             round_began_at: now,
             gap,
             idle_round_at: now.after(gap),
@@ -127,11 +136,15 @@ fn wait_after(earlier_waits: u32) -> Duration {
 
 impl Manager {
     /// Makes a returning message wait, and notes that in its history.
-    pub(super) fn begin_schema_wait(&mut self, now: Timestamp, key: MessageKey, history: &mut History) {
-        let error = self.schema_waits.insert(now, key, history.error_group, history.schema_waits);
+    pub(super) fn begin_schema_wait(&mut self, cx: &StepContext<'_>, key: MessageKey, history: &mut History) {
+        let error = self.schema_waits.insert(cx.now, key, history.error_group, history.schema_waits);
+        if let Some(waits) = self.schema_waits.0.get_mut(&key.queue).filter(|_| !has_key(cx, &key).unwrap_or_default())
+        {
+            waits.without_key.insert(key);
+        }
         let group = self.schema_waits.group(key.queue, error);
         if let Some(group) = group.filter(|group| history.schema_waits > 0 && group.oldest() == Some(key)) {
-            for key in group.followers(now) {
+            for key in group.followers(cx.now) {
                 self.end_schema_wait(key);
             }
         }
@@ -173,13 +186,6 @@ impl Manager {
         self.returned.forget_schema_waits(queue, only);
         keys.iter().for_each(|key| self.end_schema_wait(*key));
         keys.len()
-    }
-
-    /// Precedes a search that must pass no message. Other consumers could then spin on those that have waited.
-    pub(super) fn release_for_order(&mut self, now: Timestamp, queue: QueueId) {
-        if self.release_schema_waits(queue, None) > 0 {
-            self.failing.back_off(queue, now, &RetryDelays::default());
-        }
     }
 
     fn end_schema_wait(&mut self, key: MessageKey) {

@@ -4,11 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
-use bytes::Bytes;
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{QueueName, Selector, Timestamp};
 use handfast_store::StoreError;
 
+use super::awaiting::has_key;
 use super::context::{Reply, StepContext};
 use super::cursors::Cursor;
 use super::dispatch::{Found, Search};
@@ -17,11 +17,11 @@ use super::limits::{REMOVE_BATCH, SELECTOR_BYTES_PER_COST, SELECTOR_COST_MAX};
 use super::queues::PageSize;
 use super::waiting::WaitId;
 use super::window::{Reading, WindowEntry};
-use super::{Manager, RequestRefused, Response};
+use super::{Manager, Response};
 use crate::{MessageKey, QueueId, StoredMessage};
 
 /// What became of a message that matches.
-enum Match {
+pub(super) enum Match {
     Receivable(Found),
     /// It waits for its retry until then.
     Delayed(Timestamp),
@@ -31,27 +31,21 @@ enum Match {
     Leaving,
 }
 
+/// How far the search of one priority level has come.
+enum Step {
+    Found(MessageKey, Match),
+    EndOfLevel,
+    /// The search yields to other work, or its cursor is full.
+    Paused,
+}
+
 impl Search {
-    fn is_spent(&self) -> bool {
+    pub(super) fn is_spent(&self) -> bool {
         self.skipped >= SELECTOR_COST_MAX || self.removing() >= REMOVE_BATCH
     }
 }
 
 impl Manager {
-    /// Returns the key of a receive with this selector, or `None` if the queue is not keyed. In a keyed queue, skipping
-    /// a message would break the order of its key.
-    pub(super) fn selected_key(
-        cx: &StepContext<'_>,
-        (queue, name): (QueueId, &QueueName),
-        selector: &Selector,
-    ) -> Result<Option<Bytes>, RequestRefused> {
-        let order = cx.state.order_of(queue);
-        match selector.key(order) {
-            None if order.is_keyed() => Err(RequestRefused::SelectorOfKeyed { name: name.clone(), order }),
-            key => Ok(key),
-        }
-    }
-
     /// Serves the queue's receives with selectors, the longest waiting first. Returns when to do so again, apart from
     /// a change of the queue.
     pub(super) fn serve_selecting(
@@ -69,14 +63,14 @@ impl Manager {
         selectors.sort_unstable_by_key(|(first, selector)| {
             (Some(*first) <= yielded, self.turns.rank(queue, selector), *first)
         });
-        let (mut search, mut wake) = (Search::new(queue, cx.state.order_of(queue)), None);
+        let (mut search, mut wake) = (Search::new(queue), None);
         let mut selectors = selectors.into_iter().peekable();
         while let Some((first, selector)) = selectors.next() {
             search.selector = Some(selector.clone());
             self.serve_selector(cx, &mut search, &selector)?;
             let cursor = self.cursors.of_waiting(queue, &selector);
             cursor.is_searching = search.unfinished && !is(Mutant::EndsSearchEarly);
-            wake = earlier(wake, cursor.next_due(cx.now));
+            wake = earlier(earlier(wake, search.wake), cursor.next_due(cx.now));
             if search.unfinished || search.is_spent() && selectors.peek().is_some() {
                 self.cursors.replace_yielded(queue, Some(first));
                 // If messages are being removed, the result of that command resumes the search.
@@ -95,21 +89,24 @@ impl Manager {
         selector: &Selector,
     ) -> Result<(), StoreError> {
         let queue = search.queue;
-        let is_strict = self.exclusive.reader(queue).is_some();
-        let (mut after, mut awaited) = (WaitId(0), 0);
-        while !search.order.is_keyed()
-            && let Some((wait, permit, in_order)) =
-                self.first_served(cx, queue, self.waiting.selecting(queue, selector, after))
+        let mut awaiting = None;
+        while let Some((wait, permit)) =
+            self.first_served(cx, queue, self.waiting.selecting(queue, selector, awaiting.unwrap_or(WaitId(0))))
         {
-            search.awaited = if is_strict { Some(0) } else { in_order.then_some(awaited) };
-            search.is_awaiting = false;
-            if search.awaited.is_some() && std::mem::take(&mut self.cursors.of_waiting(queue, selector).has_skipped) {
-                self.release_for_order(cx.now, queue);
-            }
+            self.begin_search(cx, search, wait, awaiting.is_none())?;
             match self.next_match(cx, search, selector)? {
                 Some(found) => self.dispatch(cx, search, wait, permit, found)?,
-                None if search.is_awaiting && !is_strict => (after, awaited) = (wait, awaited + 1),
+                None if search.is_awaiting => awaiting = Some(wait),
                 None => break,
+            }
+        }
+        // These can take messages of their own keys, which no earlier receive can.
+        for wait in self.waiting.holders(queue).into_iter().filter(|wait| awaiting.is_none_or(|last| *wait > last)) {
+            let waiter = self.waiting.get(wait).filter(|waiter| waiter.selector.as_ref() == Some(selector));
+            let Some((wait, permit)) = self.first_served(cx, queue, waiter.into_iter()) else { continue };
+            self.begin_search(cx, search, wait, awaiting.is_none())?;
+            if let Some(found) = self.next_match(cx, search, selector)? {
+                self.dispatch(cx, search, wait, permit, found)?;
             }
         }
         Ok(())
@@ -136,16 +133,18 @@ impl Manager {
         selector: &Selector,
         cursor: &mut Cursor,
     ) -> Result<Option<Found>, StoreError> {
-        let (mut delays, mut passed) = (0, BTreeSet::new());
-        let awaited = search.awaited.filter(|_| !is(Mutant::SelectsPastDelayed));
-        let mut from = MessageKey { queue: search.queue, priority_level: 0, sequence: 0 };
+        let (queue, mut delays, mut passed) = (search.queue, 0, BTreeSet::new());
+        let (in_order, is_strict) =
+            (search.in_order && !is(Mutant::SelectsPastDelayed), self.is_read_strictly(cx, queue));
+        let mut from = MessageKey { queue, priority_level: 0, sequence: 0 };
         while usize::from(from.priority_level) < cursor.next.len() {
-            let Some((key, found)) = self.next_in_level(cx, search, selector, cursor, &mut from)? else {
-                if search.unfinished {
-                    return Ok(None);
+            let (key, found) = match self.next_in_level(cx, search, selector, cursor, &mut from)? {
+                Step::Found(key, found) => (key, found),
+                Step::Paused => break,
+                Step::EndOfLevel => {
+                    from = MessageKey { priority_level: from.priority_level + 1, sequence: 0, ..from };
+                    continue;
                 }
-                from = MessageKey { priority_level: from.priority_level + 1, sequence: 0, ..from };
-                continue;
             };
             let until = match found {
                 Match::Leaving => continue,
@@ -157,34 +156,29 @@ impl Manager {
                 Match::Receivable(found) => {
                     // The next match of this step would take the same way again.
                     search.skipped += delays;
-                    let cost = &mut search.skipped;
-                    if !awaited.map_or(Ok(false), |count| self.is_behind(cx, cost, selector, key, count - delays))? {
-                        return Ok(Some(found));
-                    }
-                    self.ready.touch(key.queue, |window| window.put_back(key));
+                    let failed = if in_order { self.failed_match_before(cx, search, cursor, key)? } else { None };
+                    let Some(failed) = failed else { return Ok(Some(found)) };
+                    self.ready.touch(queue, |window| window.put_back(key));
                     cursor.keep(key, Timestamp::default());
                     search.is_awaiting = true;
-                    return Ok(None);
+                    return self.await_failed(cx, search, failed).map(|()| None);
                 }
             };
             delays += 1;
             let has_room = cursor.keep(key, until);
-            search.is_awaiting = awaited.is_some_and(|count| delays > count);
-            if search.is_awaiting || !has_room {
+            search.is_awaiting = in_order && until > cx.now && (is_strict || !has_key(cx, &key)?);
+            if search.is_awaiting {
+                return self.await_failed(cx, search, key).map(|()| None);
+            }
+            if !has_room {
                 break;
             }
         }
         // No other message can go first.
-        let turns: Vec<MessageKey> = self.passed.in_turn(search.queue).filter(|key| passed.contains(key)).collect();
-        for key in turns {
-            cursor.forget(&key);
-            if let Some(message) = self.test_again(cx, search, selector, key)? {
-                match self.examine_match(cx, search, key, message)? {
-                    Match::Receivable(found) => return Ok(Some(found)),
-                    Match::Delayed(until) => _ = cursor.keep(key, until),
-                    Match::Passed | Match::Leaving => {}
-                }
-            }
+        let turns: Vec<MessageKey> = self.passed.in_turn(queue).filter(|key| passed.contains(key)).collect();
+        if let Some(key) = turns.first().filter(|_| !search.unfinished) {
+            self.end_pass(*key);
+            return self.advance(cx, search, selector, cursor);
         }
         Ok(None)
     }
@@ -197,46 +191,61 @@ impl Manager {
         selector: &Selector,
         cursor: &mut Cursor,
         from: &mut MessageKey,
-    ) -> Result<Option<(MessageKey, Match)>, StoreError> {
-        let is_passed =
-            |manager: &Manager, search: &Search, key| search.awaited.is_none() && manager.passed.contains(&key);
-        let (key, message) = loop {
-            let Some((key, until)) = cursor.kept_from(*from) else {
-                let Some(found) = self.scan_on(cx, search, selector, cursor, *from)? else { return Ok(None) };
-                break found;
+    ) -> Result<Step, StoreError> {
+        loop {
+            let (key, message) = match cursor.kept_from(*from) {
+                None => match self.scan_on(cx, search, selector, cursor, *from)? {
+                    Some(found) => found,
+                    None if search.unfinished => return Ok(Step::Paused),
+                    None if cursor.kept_from(*from).is_some() => continue,
+                    None => return Ok(Step::EndOfLevel),
+                },
+                Some((key, until, hash)) => {
+                    from.sequence = key.sequence + 1;
+                    if until > cx.now {
+                        return Ok(Step::Found(key, Match::Delayed(until)));
+                    }
+                    if self.passed.contains(&key) && (!search.in_order || hash.is_some()) {
+                        return Ok(Step::Found(key, Match::Passed));
+                    }
+                    let found = match hash {
+                        Some(hash) => self.next_match_of_key(cx, (search, selector, cursor), (key, hash), from)?,
+                        None => None,
+                    };
+                    search.unfinished |= hash.is_none() && search.is_spent();
+                    match found {
+                        Some(found) => return Ok(Step::Found(key, found)),
+                        None if search.unfinished => return Ok(Step::Paused),
+                        None if hash.is_some() => continue,
+                        None => cursor.forget(&key),
+                    }
+                    let Some(message) = cx.state.message(cx.store, &key)? else { continue };
+                    if !self.test(cx, &mut search.skipped, selector, (key, &message)) {
+                        continue;
+                    }
+                    (key, message)
+                }
             };
+            if let Some(hash) = cx.state.key_hash(&key, &message) {
+                search.skipped += usize::from(cursor.turn_of(hash).is_some());
+                if !Manager::note_match(cx, cursor, (key, &message), hash)? {
+                    return Ok(Step::Paused);
+                }
+                from.sequence = from.sequence.min(key.sequence);
+                continue;
+            }
             from.sequence = key.sequence + 1;
-            // A receive in order must not wait for a message that has left the queue meanwhile.
-            let waits =
-                || Ok::<_, StoreError>(self.is_free(cx, &key) && cx.state.status(cx.store, &key)?.not_before > cx.now);
-            if until > cx.now && (search.awaited.is_none() || waits()?) {
-                return Ok(Some((key, Match::Delayed(until))));
+            if self.schema_waits.contains(&key) {
+                cursor.skipped = cursor.skipped.filter(|it| *it < key && self.schema_waits.contains(it)).or(Some(key));
+                continue;
             }
-            if is_passed(self, search, key) {
-                return Ok(Some((key, Match::Passed)));
-            }
-            if search.is_spent() {
-                search.unfinished = true;
-                return Ok(None);
-            }
-            cursor.forget(&key);
-            if let Some(message) = self.test_again(cx, search, selector, key)? {
-                break (key, message);
-            }
-        };
-        from.sequence = key.sequence + 1;
-        // Only a match ends the waits of P190, or an idle receive in order would keep others from passing any message.
-        match search.awaited {
-            _ if !self.schema_waits.contains(&key) => {}
-            Some(_) => self.release_for_order(cx.now, key.queue),
-            None => cursor.has_skipped = true,
+            let is_passed = !search.in_order && self.passed.contains(&key);
+            let found = if is_passed { Match::Passed } else { self.examine_match(cx, search, key, message)? };
+            return Ok(Step::Found(key, found));
         }
-        let found =
-            if is_passed(self, search, key) { Match::Passed } else { self.examine_match(cx, search, key, message)? };
-        Ok(Some((key, found)))
     }
 
-    /// Moves the cursor past the next unlocked match in the priority level of `level`, and returns that.
+    /// Moves the cursor past the next match in the priority level of `level`, and returns that.
     fn scan_on(
         &self,
         cx: &StepContext<'_>,
@@ -249,6 +258,7 @@ impl Manager {
         let Some(record) = cx.state.queue(level.queue) else { return Ok(None) };
         let (next, end) = (&mut cursor.next[at], record.next_sequence[at]);
         if (*next).max(record.head[at]) >= end {
+            *next = end;
             return Ok(None);
         }
         let after = super::window::predecessor(MessageKey { sequence: *next, ..level });
@@ -271,18 +281,7 @@ impl Manager {
         Ok(found)
     }
 
-    fn test_again(
-        &self,
-        cx: &StepContext<'_>,
-        search: &mut Search,
-        selector: &Selector,
-        key: MessageKey,
-    ) -> Result<Option<StoredMessage>, StoreError> {
-        let message = cx.state.message(cx.store, &key)?;
-        Ok(message.filter(|message| self.test(cx, &mut search.skipped, selector, (key, message))))
-    }
-
-    /// Whether a message is unlocked and matches. A cheap match adds no cost, because a receive is limited anyway.
+    /// Whether a message matches, and is unlocked or has a key, whose later matches must then wait for it.
     fn test(
         &self,
         cx: &StepContext<'_>,
@@ -290,12 +289,29 @@ impl Manager {
         selector: &Selector,
         (key, message): (MessageKey, &StoredMessage),
     ) -> bool {
-        let matches = self.is_free(cx, &key) && selector.matches(&message.selectable(self.date_offset));
+        let is_wanted = self.is_free(cx, &key) || cx.state.key_hash(&key, message).is_some();
+        *cost += if is_wanted { 0 } else { read_cost(message) };
+        is_wanted && self.matches(cost, selector, message)
+    }
+
+    /// A cheap match adds no cost, because a receive is limited anyway.
+    pub(super) fn matches(&self, cost: &mut usize, selector: &Selector, message: &StoredMessage) -> bool {
+        let matches = selector.matches(&message.selectable(self.date_offset));
         *cost += selector.cost(message.properties.size()) + if matches { 0 } else { read_cost(message) };
         matches
     }
 
-    fn examine_match(
+    pub(super) fn is_selected(
+        &self,
+        cx: &StepContext<'_>,
+        selector: Option<&Selector>,
+        key: MessageKey,
+    ) -> Result<bool, StoreError> {
+        let Some(selector) = selector else { return Ok(true) };
+        Ok(cx.state.message(cx.store, &key)?.is_some_and(|it| selector.matches(&it.selectable(self.date_offset))))
+    }
+
+    pub(super) fn examine_match(
         &mut self,
         cx: &mut StepContext<'_>,
         search: &mut Search,
@@ -303,38 +319,36 @@ impl Manager {
         message: StoredMessage,
     ) -> Result<Match, StoreError> {
         let status = cx.state.status(cx.store, &key)?;
-        let (until, is_delayed) = (status.not_before, status.not_before > cx.now && status.purge.is_none());
-        if is_delayed && !self.set_aside(cx.now, search, (key, message.id), until) {
-            return Ok(Match::Delayed(until));
+        if status.not_before > cx.now
+            && status.purge.is_none()
+            && (cx.state.key_hash(&key, &message).is_some() || !self.set_aside(cx, search, (key, message.id), &status))
+        {
+            return Ok(Match::Delayed(status.not_before));
         }
         self.ready.touch(key.queue, |window| window.forget(&key));
         let found = self.examine(cx, key, WindowEntry::Read(Box::new(Reading { message, status })), search)?;
         Ok(found.map_or(Match::Leaving, Match::Receivable))
     }
 
-    /// Whether more than `count` matches before `key` are still locked after a rollback, or in doubt (Q31).
-    fn is_behind(
+    /// A match without a key before `key` that waits after an error of the schema, is still locked after a rollback, or
+    /// is in doubt (Q31).
+    fn failed_match_before(
         &self,
         cx: &StepContext<'_>,
-        cost: &mut usize,
-        selector: &Selector,
+        search: &mut Search,
+        cursor: &Cursor,
         key: MessageKey,
-        count: usize,
-    ) -> Result<bool, StoreError> {
-        let mut matches = 0;
+    ) -> Result<Option<MessageKey>, StoreError> {
         for other in self.returning_before(cx.state, key) {
-            let message = cx.state.message(cx.store, &other)?;
-            *cost += 1;
-            matches += usize::from(message.is_some_and(|it| selector.matches(&it.selectable(self.date_offset))));
-            if matches > count {
-                return Ok(true);
+            search.skipped += 1;
+            if self.is_selected(cx, search.selector.as_ref(), other)? && !has_key(cx, &other)? {
+                return Ok(Some(other));
             }
         }
-        Ok(false)
+        Ok(cursor.skipped.filter(|skipped| *skipped < key && self.schema_waits.contains(skipped)))
     }
 
-    /// Like [`Manager::peek`], for the messages that match. Without a limit, it only checks the selector as a receive
-    /// would.
+    /// Like [`Manager::peek`], for the messages that match. Without a limit, it only checks the selector.
     pub(super) fn peek_matches(
         &self,
         cx: &StepContext<'_>,
@@ -345,7 +359,6 @@ impl Manager {
         size: PageSize,
     ) -> Reply {
         if size.limit == 0 {
-            Manager::selected_key(cx, (queue, name), selector)?;
             return Ok(Some(Response::Peeked(Vec::new())));
         }
         let (mut found, mut cost, mut searched) = (Vec::new(), 0, None);

@@ -13,8 +13,8 @@ use super::queues::PageSize;
 use super::timers::Timer;
 use super::window::WindowEntry;
 use super::{Action, Event, Manager, Request, Space};
-use crate::Blame;
 use crate::state::{Promoted, State};
+use crate::{Blame, QueueId};
 
 impl Manager {
     /// Handles one event. `state` and `store` must include everything applied so far. An error is fatal (D12).
@@ -47,6 +47,7 @@ impl Manager {
         self.dirty_queues.extend(cx.state.topics());
         self.resume_deletes(cx);
         self.held_since.extend(cx.state.unreleased_after(None).map(|xid| (xid.clone(), cx.now)));
+        cx.state.queues_from(QueueId(0)).for_each(|record| self.index_keys(cx, record.id));
     }
 
     /// Returns when the next [`Event::Tick`] is due. A new leader needs a tick immediately, to resume deletes and
@@ -132,10 +133,10 @@ impl Manager {
             Request::ShowProducer { producer } => Ok(Some(Manager::show_producer(cx, caller, producer))),
 
             Request::Receive { xid, queue, wait, passes_failed } => {
-                self.receive(cx, caller, xid.as_ref(), &queue, (wait, !passes_failed), None)
+                self.receive(cx, caller, xid.as_ref(), &queue, (wait, passes_failed), None)
             }
             Request::ReceiveMany { xid, queue, wait, batch } => {
-                self.receive(cx, caller, Some(&xid), &queue, (wait, !batch.passes_failed), Some(&batch))
+                self.receive(cx, caller, Some(&xid), &queue, (wait, batch.passes_failed), Some(&batch))
             }
             Request::StopWaiting { request } => self.stop_waiting(cx, caller.connection, request),
             Request::ListKeys { queue, blocked, after, limit } => self.list_keys(cx, &queue, blocked, after, limit),
@@ -247,6 +248,7 @@ impl Manager {
     ) -> Result<(), StoreError> {
         let mut cx = StepContext { state, store, now, out };
         self.is_behind = false;
+        promoted.reordered.into_iter().for_each(|queue| self.keys_reordered(queue));
         for key in promoted.first.into_iter().chain(promoted.placed) {
             self.arrive(&cx, key, WindowEntry::Unread);
         }
@@ -265,6 +267,7 @@ impl Manager {
         if cx.state.ordered_replay().is_some() || !self.replaying.is_empty() {
             self.follow_replay(cx.state);
         }
+        self.announce_released_keys(cx)?;
         while let Some(queue) = self.dirty_queues.pop_first() {
             if queue.is_outgoing() {
                 self.departures.insert(queue);

@@ -30,7 +30,7 @@ pub(super) struct Waiter {
     /// The only key that the receive accepts.
     pub key: Option<KeyHash>,
     pub selector: Option<Selector>,
-    pub in_order: bool,
+    pub passes_failed: bool,
     /// Its branch takes no more messages, so it only waits for its deadline (Q61).
     pub is_barred: bool,
 }
@@ -164,6 +164,10 @@ impl Waiting {
         if self.waiters.get(&id).is_some_and(|waiter| waiter.queue == queue) {
             self.wait_lists.entry(queue).or_default().holders.insert(id);
         }
+    }
+
+    pub fn has_by_key(&self, queue: QueueId) -> bool {
+        self.wait_lists.get(&queue).is_some_and(|list| !list.by_key.is_empty())
     }
 
     pub fn holders(&self, queue: QueueId) -> Vec<WaitId> {

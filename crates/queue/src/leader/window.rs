@@ -10,7 +10,7 @@ use handfast_mutants::{Mutant, is};
 use handfast_protocol::Timestamp;
 
 use super::Sizes;
-use crate::{MessageKey, Status, StoredMessage};
+use crate::{KeyHash, MessageKey, Status, StoredMessage};
 
 /// What the window knows about a message.
 #[derive(Debug, Clone)]
@@ -45,6 +45,8 @@ pub(super) struct Window {
     pub unfinished: bool,
     /// The timer that is set for this queue.
     pub wake: Option<Timestamp>,
+    /// The held keys that a lone consumer waits for, each with its next message and the end of the wait (Q74).
+    pub key_waits: BTreeMap<KeyHash, (MessageKey, Timestamp)>,
 }
 
 impl Window {
@@ -60,6 +62,7 @@ impl Window {
             cached: 0,
             unfinished: false,
             wake: None,
+            key_waits: BTreeMap::new(),
         }
     }
 
@@ -175,10 +178,6 @@ impl Window {
 
     pub fn first_delayed(&self) -> Option<(MessageKey, Timestamp)> {
         self.delayed.first_key_value().map(|(key, until)| (*key, *until))
-    }
-
-    pub fn delayed(&self) -> impl Iterator<Item = MessageKey> {
-        self.delayed.keys().copied()
     }
 
     pub fn delays_full(&self) -> bool {

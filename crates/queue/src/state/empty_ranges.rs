@@ -48,6 +48,20 @@ impl EmptyRanges {
         }
     }
 
+    /// Records that a message has taken the free position `sequence` again.
+    pub(super) fn restore(&mut self, heads: &mut [u64; 8], priority_level: u8, sequence: u64) {
+        let head = &mut heads[usize::from(priority_level)];
+        let around = self.gone.range((priority_level, 0)..=(priority_level, sequence)).next_back();
+        let (from, end) = match around.map(|(&(_, from), &end)| (from, end)).filter(|(_, end)| sequence < *end) {
+            _ if sequence < *head => (sequence, std::mem::replace(head, sequence)),
+            Some(range) => range,
+            None => return,
+        };
+        self.gone.remove(&(priority_level, from));
+        let parts = [(from, sequence), (sequence + 1, end)].into_iter().filter(|(from, end)| from < end);
+        self.gone.extend(parts.map(|(from, end)| ((priority_level, from), end)));
+    }
+
     /// Resets the ranges when the queue is empty.
     pub(super) fn clear(&mut self) {
         self.gone.clear();
@@ -129,6 +143,23 @@ mod tests {
             let expected: BTreeSet<u64> = (from..end).filter(|at| *at >= 60 || occupied.contains(at)).collect();
             prop_assert_eq!(covered(&empty, from, end), expected);
             prop_assert_eq!(EmptyRanges::from_ranges(empty.ranges()), empty);
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn a_restored_position_is_covered_again(changes in prop::collection::vec(0..20u64, 0..80)) {
+            let (mut empty, mut heads) = (EmptyRanges::default(), [0; 8]);
+            let mut occupied: BTreeSet<u64> = (0..=20).collect();
+            for sequence in changes {
+                if occupied.remove(&sequence) {
+                    empty.remove(&mut heads, PRIORITY_LEVEL, sequence);
+                } else {
+                    empty.restore(&mut heads, PRIORITY_LEVEL, sequence);
+                    occupied.insert(sequence);
+                }
+                prop_assert_eq!(&covered(&empty, heads[usize::from(PRIORITY_LEVEL)], 21), &occupied);
+            }
         }
     }
 

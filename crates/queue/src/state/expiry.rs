@@ -26,7 +26,7 @@ impl State {
                 continue;
             };
             if expiry_of(&key, &message).is_none_or(|time| time > now) {
-                if self.order_of(key.queue).is_keyed() {
+                if self.counts_keys(key.queue) {
                     self.end_retry_delay(overlay, now, &key)?;
                 }
                 continue;

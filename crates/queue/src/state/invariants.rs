@@ -16,7 +16,7 @@ use super::staging::parts_of;
 use super::{State, producers, records};
 use crate::codec::{self, KeyRecord};
 use crate::limits::{BODY_PART_BYTES, EMPTY_RANGES_MAX, PRODUCER_WINDOW, PRODUCERS_MAX, QUEUES_MAX, STAGE_PARTS_MAX};
-use crate::{Body, BodyId, Load, Loads, MessageKey, QueueId, QueueKey, StageId, Status, StoredMessage, Work};
+use crate::{Body, BodyId, Load, Loads, MessageKey, QueueId, QueueKey, StageId, Status, StoredMessage, Turn, Work};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Invariant {
@@ -100,7 +100,7 @@ struct Contents {
 #[derive(Debug, Default, PartialEq, Eq)]
 struct KeyIndexes {
     records: BTreeMap<QueueKey, KeyRecord>,
-    followers: BTreeSet<(QueueKey, u64)>,
+    followers: BTreeSet<(QueueKey, Turn)>,
     first: BTreeSet<MessageKey>,
 }
 
@@ -138,8 +138,8 @@ impl State {
         }
         for (key, cached) in self.key_lists.cached() {
             let record = contents.keys.records.get(key);
-            let followers = contents.keys.followers.range((*key, 0)..(*key, u64::MAX)).map(|(_, sequence)| *sequence);
-            let followers: Vec<u64> = followers.take(cached.followers.len()).collect();
+            let followers = contents.keys.followers.iter().filter(|(of, _)| of == key).map(|(_, turn)| *turn);
+            let followers: Vec<Turn> = followers.take(cached.followers.len()).collect();
             let fact = || format!("{key:?} is cached as {cached:?}, and in the store as {record:?} with {followers:?}");
             hold(record == Some(&cached.record) && cached.followers == followers, Invariant::Mirror, fact)?;
         }
@@ -223,21 +223,24 @@ impl State {
     /// Returns the retries that belong in the time index.
     fn check_keys(&self, contents: &Contents) -> Result<Vec<(Timestamp, MessageKey)>, Violation> {
         let (mut expected, mut retries) = (KeyIndexes::default(), Vec::new());
-        for (place, message) in &contents.messages {
-            let order = self.order_of(place.queue);
-            if !order.is_keyed() {
-                continue;
-            }
-            if let Some(hash) = message.key_hash(order) {
-                let key = QueueKey { queue: place.queue, hash };
-                let record = expected.records.entry(key).or_insert(KeyRecord { first: place.sequence, messages: 0 });
+        let mut messages = Vec::from_iter(&contents.messages);
+        messages.sort_by_key(|(place, message)| message.turn_at(**place));
+        for (place, message) in messages {
+            let hash = self.key_hash(place, message);
+            if let Some(hash) = hash {
+                let (key, turn) = (QueueKey { queue: place.queue, hash }, message.turn_at(*place));
+                let record = expected.records.entry(key).or_insert(KeyRecord { first: turn, messages: 0 });
                 record.messages += 1;
                 if record.messages > 1 {
-                    expected.followers.insert((key, place.sequence));
+                    expected.followers.insert((key, turn));
                     continue;
                 }
+            } else if !self.is_listed(place) {
+                continue;
             }
-            match contents.statuses.get(place).filter(|status| status.not_before != Timestamp::default()) {
+            // The delay of a message without a key is in the time index only if it began below level 33.
+            let is_timed = hash.is_some() || !contents.keys.first.contains(place);
+            match contents.statuses.get(place).filter(|status| is_timed && status.not_before != Timestamp::default()) {
                 Some(status) => retries.push((status.not_before, *place)),
                 None => drop(expected.first.insert(*place)),
             }
@@ -392,11 +395,11 @@ impl Contents {
             Key::Front(key) => {
                 self.keys.records.insert(*key, codec::decode_key_record(value).map_err(unreadable)?);
             }
-            Key::Follower(key, sequence) => {
-                self.keys.followers.insert((*key, *sequence));
+            Key::Follower(key, turn) => {
+                self.keys.followers.insert((*key, *turn));
             }
-            Key::First(queue, sequence) => {
-                self.keys.first.insert(MessageKey::keyed(*queue, *sequence));
+            Key::First(place) => {
+                self.keys.first.insert(*place);
             }
             // These records are checked by `Mirror`, `Producers` and `Groups`.
             Key::Leadership

@@ -51,7 +51,7 @@ impl State {
             (more.received_at, more.transaction, more.grouping) = (Some(now), Some(transaction), Grouping::Numbers);
             more.options.ask_for_no_acknowledgments();
             (more.acknowledge_queue, more.options.trace_to, more.trace_queue) = (None, None, None);
-            more.replayed = None;
+            (more.replayed, more.left) = (None, None);
             more.discards_sends_in.take_if(|_| !is(Mutant::JournalsDiscarding));
         })
     }

@@ -11,9 +11,9 @@ use handfast_store::{Overlay, StoreError};
 
 use super::keys::Key;
 use super::records;
-use crate::QueueKey;
 use crate::codec::{self, KeyRecord};
 use crate::limits::{CACHED_FOLLOWERS_MAX, CACHED_KEYS_MAX};
+use crate::{QueueKey, Turn};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct KeyLists {
@@ -25,15 +25,15 @@ pub(super) struct KeyLists {
 #[derive(Debug, Clone)]
 pub(super) struct CachedKey {
     pub record: KeyRecord,
-    /// Invariant: a prefix of the sequences of the key's followers.
-    pub followers: VecDeque<u64>,
+    /// Invariant: a prefix of the turns of the key's followers.
+    pub followers: VecDeque<Turn>,
 }
 
-/// The place that a removed message had in its key.
-pub(super) enum Removed {
+/// The place that a message takes or leaves in its key.
+pub(super) enum Place {
     Follower,
-    /// With the sequence of the message that is first now, if any.
-    First(Option<u64>),
+    /// With the message behind it, if any.
+    First(Option<Turn>),
 }
 
 impl CachedKey {
@@ -64,10 +64,10 @@ impl KeyLists {
         self.cached().get(&key).map_or_else(|| read_record(overlay, key), |cached| Ok(Some(cached.record)))
     }
 
-    /// Returns the sequence of the key's next follower after the sequence `after`.
-    pub fn follower(&self, overlay: &Overlay<'_>, key: QueueKey, after: u64) -> Result<Option<u64>, StoreError> {
+    /// Returns the key's next follower after `after`.
+    pub fn follower(&self, overlay: &Overlay<'_>, key: QueueKey, after: Turn) -> Result<Option<Turn>, StoreError> {
         if let Some(cached) = self.cached().get(&key) {
-            let next = cached.followers.iter().copied().find(|sequence| *sequence > after);
+            let next = cached.followers.iter().copied().find(|turn| *turn > after);
             if next.is_some() || cached.has_all_followers() {
                 return Ok(next);
             }
@@ -75,48 +75,51 @@ impl KeyLists {
         Ok(read_followers(overlay, key, after, 1)?.pop_front())
     }
 
-    /// Adds a message to the end of its key. Returns whether it is the key's first message.
-    pub fn push(&mut self, overlay: &mut Overlay<'_>, key: QueueKey, sequence: u64) -> Result<bool, StoreError> {
+    pub fn insert(&mut self, overlay: &mut Overlay<'_>, key: QueueKey, turn: Turn) -> Result<Place, StoreError> {
         let Some(cached) = self.load(overlay, key)? else {
-            let record = KeyRecord { first: sequence, messages: 1 };
+            let record = KeyRecord { first: turn, messages: 1 };
             put_record(overlay, key, &record);
             self.cache.0.insert(key, CachedKey::new(record));
-            return Ok(true);
+            return Ok(Place::First(None));
         };
-        if cached.has_all_followers() && cached.followers.len() < CACHED_FOLLOWERS_MAX {
-            cached.followers.push_back(sequence);
+        let first = cached.record.first;
+        let (place, follower) = if turn < first { (Place::First(Some(first)), first) } else { (Place::Follower, turn) };
+        let at = cached.followers.partition_point(|other| *other < follower);
+        if at < CACHED_FOLLOWERS_MAX && (at < cached.followers.len() || cached.has_all_followers()) {
+            cached.followers.truncate(CACHED_FOLLOWERS_MAX - 1);
+            cached.followers.insert(at, follower);
         }
-        cached.record.messages += 1;
+        cached.record = KeyRecord { first: first.min(turn), messages: cached.record.messages + 1 };
         put_record(overlay, key, &cached.record);
-        records::put(overlay, &Key::Follower(key, sequence), codec::presence());
-        Ok(false)
+        records::put(overlay, &Key::Follower(key, follower), codec::presence());
+        Ok(place)
     }
 
     /// The message must be in the key.
-    pub fn remove(&mut self, overlay: &mut Overlay<'_>, key: QueueKey, sequence: u64) -> Result<Removed, StoreError> {
+    pub fn remove(&mut self, overlay: &mut Overlay<'_>, key: QueueKey, turn: Turn) -> Result<Place, StoreError> {
         // If more keys are in use than the cache holds, followers that are read ahead would be evicted unused.
         let read_ahead = if self.cached().contains_key(&key) { CACHED_FOLLOWERS_MAX } else { 1 };
         let missing = || records::gone(&Key::Front(key));
         let CachedKey { record, followers } = self.load(overlay, key)?.ok_or_else(missing)?;
         record.messages -= 1;
-        if record.first != sequence {
-            followers.retain(|follower| *follower != sequence);
-            records::delete(overlay, &Key::Follower(key, sequence));
+        if record.first != turn {
+            followers.retain(|follower| *follower != turn);
+            records::delete(overlay, &Key::Follower(key, turn));
             put_record(overlay, key, record);
-            return Ok(Removed::Follower);
+            return Ok(Place::Follower);
         }
         if record.messages == 0 {
             records::delete(overlay, &Key::Front(key));
             self.cache.0.remove(&key);
-            return Ok(Removed::First(None));
+            return Ok(Place::First(None));
         }
         if followers.is_empty() {
-            *followers = read_followers(overlay, key, sequence, record.messages.min(read_ahead as u64) as usize)?;
+            *followers = read_followers(overlay, key, turn, record.messages.min(read_ahead as u64) as usize)?;
         }
         record.first = followers.pop_front().ok_or_else(missing)?;
         records::delete(overlay, &Key::Follower(key, record.first));
         put_record(overlay, key, record);
-        Ok(Removed::First(Some(record.first)))
+        Ok(Place::First(Some(record.first)))
     }
 
     /// Makes room for the key in the cache, and caches it unless it has no messages.
@@ -141,11 +144,18 @@ fn put_record(overlay: &mut Overlay<'_>, key: QueueKey, record: &KeyRecord) {
 }
 
 /// The search starts behind a message that exists, so it never reads the deleted entries of a busy key.
-fn read_followers(overlay: &Overlay<'_>, key: QueueKey, after: u64, limit: usize) -> Result<VecDeque<u64>, StoreError> {
-    let found = records::range(overlay, &Key::Follower(key, after + 1), &Key::Follower(key, u64::MAX), limit)?;
-    let sequence_of = |(key, _): &(Key, _)| match key {
-        Key::Follower(_, sequence) => *sequence,
+fn read_followers(
+    overlay: &Overlay<'_>,
+    key: QueueKey,
+    after: Turn,
+    limit: usize,
+) -> Result<VecDeque<Turn>, StoreError> {
+    let from = Turn { place: Some(after.place.map_or((0, 0), |(level, sequence)| (level, sequence + 1))), ..after };
+    let end = Turn { rank: u64::MAX, place: None };
+    let found = records::range(overlay, &Key::Follower(key, from), &Key::Follower(key, end), limit)?;
+    let turn_of = |(key, _): &(Key, _)| match key {
+        Key::Follower(_, turn) => *turn,
         _ => unreachable!("the range holds only keys of its kind"),
     };
-    Ok(found.iter().map(sequence_of).collect())
+    Ok(found.iter().map(turn_of).collect())
 }

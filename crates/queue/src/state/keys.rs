@@ -26,9 +26,10 @@
 //! | State | 35 HeldKeys | as Branch | queues and key hashes | from a held commit to its release (Q27) |
 //! | State | 36 Temporary | - | id of the last temporary queue | permanent |
 //! | State | 39 Group | group u64 | a group of dead letters | while it has dead letters |
-//! | State | 3a Front | queue u32, key hash 16 bytes | first sequence, count | while the key has messages |
-//! | State | 3a Follower | as Front, sequence u64 | - | while the message is behind another one of its key |
-//! | State | 3b First | queue u32, sequence u64 | - | while the message is the first of its key, with no retry delay |
+//! | State | 3a Front | queue u32, key hash 16 bytes | first turn, count | while the key has messages |
+//! | State | 3a Follower | as Front, rank u64, and priority u8, sequence u64 unless implied | - | while the message is behind another one of its key |
+//! | State | 3b First | queue u32, sequence u64 | - | while the message is the first of its key, with no retry delay; see `order.rs` |
+//! | State | 46 FirstAt | message key | - | as First, for the other priorities |
 //! | State | 3c Once | name | the first send with an idempotency key | 24 hours, or until there are too many (Q20) |
 //! | State | 3d OnceTime | time u64, name | - | as Once |
 //! | State | 3e Subscription | topic u32, subscriber u32 | filters with their first sequences, user | until it ends, or either queue is deleted |
@@ -50,14 +51,14 @@
 //! coordinator and the enclosing state machine.
 
 use bytes::{BufMut, Bytes};
-use handfast_protocol::{Bqual, GlobalId, Gtrid, MessageId, ProducerName, RemoteName, Timestamp, Xid};
+use handfast_protocol::{Bqual, GlobalId, Gtrid, MessageId, Priority, ProducerName, RemoteName, Timestamp, Xid};
 use handfast_store::Family;
 use uuid::Uuid;
 
 use super::arrivals::StreamKey;
 use super::empty_ranges::PRIORITY_LEVELS;
 use crate::topic::SubscriptionId;
-use crate::{BodyId, GroupId, KeyHash, MessageKey, QueueId, QueueKey, StageId};
+use crate::{BodyId, GroupId, KeyHash, MessageKey, QueueId, QueueKey, StageId, Turn};
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Key {
@@ -87,8 +88,8 @@ pub(crate) enum Key {
     Temporary,
     Group(GroupId),
     Front(QueueKey),
-    Follower(QueueKey, u64),
-    First(QueueId, u64),
+    Follower(QueueKey, Turn),
+    First(MessageKey),
     Idempotency(ProducerName),
     IdempotencyTime(Timestamp, ProducerName),
     Subscription(SubscriptionId),
@@ -142,6 +143,7 @@ pub(crate) enum KeyKind {
     ReplayOrder = 0x43,
     ReplayCounts = 0x44,
     ReplaySlot = 0x45,
+    FirstAt = 0x46,
     Pending = 0x48,
     WaitingSends = 0x49,
     Foreign = 0x50,
@@ -182,6 +184,7 @@ impl KeyKind {
         KeyKind::ReplayOrder,
         KeyKind::ReplayCounts,
         KeyKind::ReplaySlot,
+        KeyKind::FirstAt,
         KeyKind::Pending,
         KeyKind::WaitingSends,
         KeyKind::Foreign,
@@ -303,13 +306,21 @@ impl Key {
             Key::Temporary => bytes.put_u8(KeyKind::Temporary as u8),
             Key::HeldKeys(xid) => put_xid(&mut bytes, KeyKind::HeldKeys, xid),
             Key::Front(key) => put_order_key(&mut bytes, key),
-            Key::Follower(key, sequence) => {
+            Key::Follower(key, turn) => {
                 put_order_key(&mut bytes, key);
-                bytes.put_u64(*sequence);
+                bytes.put_u64(turn.rank);
+                if let Some((priority_level, sequence)) = turn.place {
+                    bytes.put_u8(priority_level);
+                    bytes.put_u64(sequence);
+                }
             }
-            Key::First(queue, sequence) => {
-                put(&mut bytes, KeyKind::First, &queue.0.to_be_bytes());
-                bytes.put_u64(*sequence);
+            Key::First(key) if key.priority_level == default_level() => {
+                put(&mut bytes, KeyKind::First, &key.queue.0.to_be_bytes());
+                bytes.put_u64(key.sequence);
+            }
+            Key::First(key) => {
+                bytes.put_u8(KeyKind::FirstAt as u8);
+                put_message_key(&mut bytes, key);
             }
             Key::Subscription(id) => {
                 put(&mut bytes, KeyKind::Subscription, &id.topic.0.to_be_bytes());
@@ -381,9 +392,14 @@ fn decode_state(rest: &mut Rest<'_>) -> Option<Key> {
         KeyKind::HeldKeys => Key::HeldKeys(rest.xid()?),
         KeyKind::Front => {
             let key = QueueKey { queue: QueueId(rest.u32()?), hash: KeyHash(rest.take(16)?.try_into().ok()?) };
-            if rest.0.is_empty() { Key::Front(key) } else { Key::Follower(key, rest.u64()?) }
+            if rest.0.is_empty() { Key::Front(key) } else { Key::Follower(key, rest.turn()?) }
         }
-        KeyKind::First => Key::First(QueueId(rest.u32()?), rest.u64()?),
+        KeyKind::First => Key::First(MessageKey {
+            queue: QueueId(rest.u32()?),
+            priority_level: default_level(),
+            sequence: rest.u64()?,
+        }),
+        KeyKind::FirstAt => Key::First(rest.message_key().filter(|key| key.priority_level != default_level())?),
         KeyKind::Subscription => {
             Key::Subscription(SubscriptionId { topic: QueueId(rest.u32()?), queue: QueueId(rest.u32()?) })
         }
@@ -399,6 +415,10 @@ fn decode_state(rest: &mut Rest<'_>) -> Option<Key> {
             Key::IdempotencyTime(Timestamp(rest.u64()?), producer_name(rest.take(rest.0.len())?)?)
         }
     })
+}
+
+fn default_level() -> u8 {
+    MessageKey::priority_level_of(Priority::default())
 }
 
 fn put(bytes: &mut Vec<u8>, kind: KeyKind, rest: &[u8]) {
@@ -473,6 +493,12 @@ impl<'a> Rest<'a> {
     fn message_key(&mut self) -> Option<MessageKey> {
         let key = MessageKey { queue: QueueId(self.u32()?), priority_level: self.u8()?, sequence: self.u64()? };
         (key.priority_level < PRIORITY_LEVELS).then_some(key)
+    }
+
+    fn turn(&mut self) -> Option<Turn> {
+        let rank = self.u64()?;
+        let place = if self.0.is_empty() { None } else { Some((self.u8()?, self.u64()?)) };
+        Some(Turn { rank, place })
     }
 
     fn remote_name(&mut self) -> Option<RemoteName> {
@@ -572,8 +598,9 @@ mod tests {
             xids().prop_map(Key::HeldKeys),
             Just(Key::Temporary),
             order_keys().prop_map(Key::Front),
-            (order_keys(), any::<u64>()).prop_map(|(key, sequence)| Key::Follower(key, sequence)),
-            any::<(u32, u64)>().prop_map(|(queue, sequence)| Key::First(QueueId(queue), sequence)),
+            (order_keys(), any::<u64>(), any::<Option<(u8, u64)>>())
+                .prop_map(|(key, rank, place)| Key::Follower(key, Turn { rank, place })),
+            message_keys().prop_map(Key::First),
             any::<[u32; 2]>()
                 .prop_map(|ids| Key::Subscription(SubscriptionId { topic: QueueId(ids[0]), queue: QueueId(ids[1]) })),
             any::<u64>().prop_map(|body| Key::References(BodyId(body))),

@@ -2,7 +2,7 @@
 
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{
-    DELAY_COPIES_HEADER, DeadLetter, DeadLetterReason, MessageId, Order, Priority, QueuePart, Timestamp, UserId,
+    DELAY_COPIES_HEADER, DeadLetter, DeadLetterReason, MessageId, Order, QueuePart, Timestamp, UserId,
 };
 use handfast_store::{Overlay, StoreError};
 
@@ -10,11 +10,15 @@ use super::State;
 use super::copies::release_body;
 use super::empty_ranges::PRIORITY_LEVELS;
 use super::keys::Key;
+use super::positions::Entry;
 use super::records;
 use crate::codec;
 use crate::command::RemovalFate;
-use crate::limits::{INLINE_BODY_BYTES_MAX, OUTBOX_LEVEL, READ_ALONG, SELECTORS_LEVEL};
-use crate::{Body, GroupId, KeyHash, MessageKey, Moved, OutgoingMessage, QueueId, QueueRecord, Status, StoredMessage};
+use crate::limits::{INLINE_BODY_BYTES_MAX, ORDER_LEVEL, OUTBOX_LEVEL, READ_ALONG, SELECTORS_LEVEL};
+use crate::{
+    Body, GroupId, KeyHash, MessageKey, Moved, OldPosition, OutgoingMessage, QueueId, QueueRecord, Status,
+    StoredMessage, Turn,
+};
 
 /// The data that is needed to remove a message from its queue. It has no inline body, so a long list of them stays
 /// small.
@@ -30,9 +34,9 @@ pub(super) struct RemovableMessage {
     apart: Option<Body>,
     /// The message's group, if it is a dead letter.
     group: Option<GroupId>,
-    /// Whether its queue is keyed, and its key there.
-    is_keyed: bool,
+    /// Its key, even if that does not count yet (Q71).
     pub key_hash: Option<KeyHash>,
+    pub turn: Turn,
     /// Whether the message has delivery options or requests a subscription, for which it must be read when it leaves.
     pub has_options: bool,
     /// See [`StoredMessage::discards_sends`].
@@ -49,7 +53,6 @@ impl RemovableMessage {
         };
         let (id, size, timed_at) = (message.id, message.size(), time_of(key, message));
         let group = message.group_in(key.queue);
-        let (is_keyed, key_hash) = (order.is_keyed(), message.key_hash(order));
         let has_options =
             message.more.as_ref().is_some_and(|more| more.options.has_effects() || more.subscription.is_some());
         let discards_sends = message.discards_sends(key.queue);
@@ -61,8 +64,8 @@ impl RemovableMessage {
             timed_at,
             apart,
             group,
-            is_keyed,
-            key_hash,
+            key_hash: message.key_hash_in(key.queue, order),
+            turn: message.turn_at(*key),
             has_options,
             discards_sends,
             is_replayed: message.more.as_ref().is_some_and(|more| more.replayed.is_some()),
@@ -177,8 +180,19 @@ impl State {
         &mut self,
         overlay: &mut Overlay<'_>,
         from: &MessageKey,
-        mut message: StoredMessage,
+        message: StoredMessage,
         to: QueueId,
+        change: impl FnOnce(&mut StoredMessage),
+    ) -> Result<MessageKey, StoreError> {
+        self.shift_to(overlay, from, message, (to, Entry::End), change)
+    }
+
+    fn shift_to(
+        &mut self,
+        overlay: &mut Overlay<'_>,
+        from: &MessageKey,
+        mut message: StoredMessage,
+        (to, entry): (QueueId, Entry),
         change: impl FnOnce(&mut StoredMessage),
     ) -> Result<MessageKey, StoreError> {
         let stays = if to == QueueId::DEAD_LETTER { Mutant::KeepsDeadLettered } else { Mutant::MovesInTwo };
@@ -186,11 +200,12 @@ impl State {
             self.take(overlay, &self.removable(from, &message))?;
         }
         change(&mut message);
-        message.change_more(|more| more.departure = None);
-        self.place(overlay, to, &message)
+        message.change_more(|more| (more.departure, more.rank) = (None, None));
+        self.place_at(overlay, (to, entry), &message)
     }
 
-    /// Moves a message as a new arrival. A delayed copy that returns to its subscriber still waits until it is due.
+    /// Moves a message without its failures. A dead letter that returns to its queue goes to the front, or waits until
+    /// it is due (Q72). Below level 33, only a topic's copy waits.
     pub(super) fn shift_as_new(
         &mut self,
         overlay: &mut Overlay<'_>,
@@ -200,13 +215,19 @@ impl State {
         queue: QueueId,
     ) -> Result<MessageKey, StoreError> {
         self.note_replayed(overlay, (from.queue, queue), &mut message)?;
-        let is_copy = self.level >= SELECTORS_LEVEL && message.topics_passed() > 0;
-        let returns = || message.dead_letter.as_ref().is_some_and(|it| self.queues.named(&it.queue) == Some(queue));
-        let due = message.deliver_at().filter(|at| *at > now && is_copy && returns());
+        let waits = self.level >= ORDER_LEVEL || self.level >= SELECTORS_LEVEL && message.topics_passed() > 0;
+        let returns = message.dead_letter.as_ref().is_some_and(|it| self.queues.named(&it.queue) == Some(queue));
+        let due = message.deliver_at().filter(|at| *at > now && waits && returns);
         let stored_in = if due.is_some() { self.queue_until_due(overlay, now, queue, &message) } else { queue };
         self.promoted.has_retries |= stored_in != queue;
-        self.shift(overlay, from, message, stored_in, |message| {
-            message.reset_as_new(now);
+        let (entry, arrived_at) = match returns && self.has_front(stored_in) {
+            true => {
+                (Entry::Front(message.more.as_ref().and_then(|more| more.left.as_deref().copied())), message.arrived_at)
+            }
+            false => (Entry::End, now),
+        };
+        self.shift_to(overlay, from, message, (stored_in, entry), |message| {
+            message.reset_as_new(arrived_at);
             message.more.iter_mut().for_each(|more| more.deliver_at = due);
         })
     }
@@ -217,9 +238,25 @@ impl State {
         queue: QueueId,
         message: &StoredMessage,
     ) -> Result<MessageKey, StoreError> {
+        self.place_at(overlay, (queue, Entry::End), message)
+    }
+
+    fn place_at(
+        &mut self,
+        overlay: &mut Overlay<'_>,
+        (queue, entry): (QueueId, Entry),
+        message: &StoredMessage,
+    ) -> Result<MessageKey, StoreError> {
         let request = self.current_request(queue, message);
         let message = request.as_ref().unwrap_or(message);
-        let (key, order) = self.queues.arrive(queue, priority_in(queue, message), message.size());
+        let (key, keyed) = self.assign_position(overlay, (queue, entry), message)?;
+        let is_stored = |rank: &u64| *rank != key.sequence || message.key_under(self.order_of(queue)).is_none();
+        let ranked = keyed.map(|(_, rank)| rank).filter(is_stored).map(|rank| {
+            let mut ranked = message.clone();
+            ranked.more.get_or_insert_default().rank = Some(rank);
+            ranked
+        });
+        let message = ranked.as_ref().unwrap_or(message);
         let leaving = queue.is_outgoing().then(|| {
             self.open_return_queues(overlay, queue, message);
             self.request_placed(overlay, &key, message);
@@ -239,9 +276,7 @@ impl State {
         if let Some(dead_letter) = &message.dead_letter {
             self.groups.add(overlay, &key, dead_letter, message.grouping(), self.level);
         }
-        if order.is_keyed() {
-            self.join_key(overlay, key, message.key_hash(order))?;
-        }
+        self.join_key(overlay, key, keyed.map(|(hash, rank)| (hash, Turn::new(rank, key))))?;
         Ok(key)
     }
 
@@ -269,7 +304,7 @@ impl State {
 
     /// Removes a message from its queue. The caller must delete or transfer its out-of-line body, if any.
     pub(super) fn take(&mut self, overlay: &mut Overlay<'_>, message: &RemovableMessage) -> Result<(), StoreError> {
-        let RemovableMessage { key, id, alias, size, timed_at, group, is_keyed, .. } = message;
+        let RemovableMessage { key, id, alias, size, timed_at, group, .. } = message;
         if message.is_replayed {
             self.leave_replay(overlay, key)?;
         }
@@ -287,9 +322,7 @@ impl State {
         if let Some(group) = group {
             self.groups.take(overlay, key, *group);
         }
-        if *is_keyed {
-            self.leave_key(overlay, message)?;
-        }
+        self.leave_key(overlay, message)?;
         self.clear_status(overlay, key)?;
         let entry = self.queues.leave(key, *size);
         if entry.empty.is_crowded() {
@@ -329,9 +362,11 @@ impl State {
         let queue = entry.record.name.whole().into_owned();
         let to = self.route_to_source(&message).or_else(|| self.dead_letter_target(key.queue, &mut message));
         let grouping = self.grouping();
+        let left = self.has_front(key.queue).then(|| OldPosition { place: *key, rank: message.turn_at(*key).rank });
         let dead_letter_key = self.shift(overlay, key, message, to.unwrap_or(QueueId::DEAD_LETTER), |message| {
             if message.dead_letter.is_none() {
                 message.group_by(grouping, &status.error);
+                left.into_iter().for_each(|left| message.more.get_or_insert_default().left = Some(Box::new(left)));
             }
             let dead_letter = DeadLetter { queue, reason, error: status.error, dead_at: now };
             message.dead_letter.get_or_insert(dead_letter).dead_at = now;
@@ -340,7 +375,7 @@ impl State {
         })?;
         if is(Mutant::StallsKey) {
             let promoted = std::mem::take(&mut self.promoted.first);
-            promoted.iter().for_each(|first| records::delete(overlay, &Key::First(first.queue, first.sequence)));
+            promoted.iter().for_each(|first| records::delete(overlay, &Key::First(*first)));
         }
         if to.is_none() && is(Mutant::DropsWithoutTarget) {
             let dead_letter = records::must_get(overlay, &Key::Message(dead_letter_key), codec::decode_message)?;
@@ -456,10 +491,14 @@ impl State {
         records::get(overlay, &Key::Message(*key), codec::decode_message)
     }
 
+    pub(super) fn has_statuses(&self, queue: QueueId) -> bool {
+        self.queues.get(queue).is_some_and(|entry| entry.statuses > 0)
+    }
+
     /// Returns the message's status, or the default if it has none. The lookup is skipped for queues without status
     /// records, which is most of them.
     pub(super) fn read_status(&self, overlay: &Overlay<'_>, key: &MessageKey) -> Result<Status, StoreError> {
-        if self.queues.get(key.queue).is_none_or(|entry| entry.statuses == 0) {
+        if !self.has_statuses(key.queue) {
             return Ok(Status::default());
         }
         let status = records::get(overlay, &Key::Status(*key), |bytes| codec::decode_status(bytes))?;
@@ -473,9 +512,7 @@ impl State {
         key: &MessageKey,
         status: &Status,
     ) -> Result<(), StoreError> {
-        if self.order_of(key.queue).is_keyed() {
-            self.reschedule_key(overlay, *key, status)?;
-        }
+        self.reschedule_key(overlay, *key, status)?;
         // A delay that has counted nothing leaves no trace when it ends (P131).
         if *status == Status::default() {
             return self.clear_status(overlay, key);
@@ -529,13 +566,6 @@ pub(super) fn first_stored(
         }
     }
     Ok(None)
-}
-
-/// Dead letters and the messages of a queue's parts use a single priority level, so they stay in arrival order. Each
-/// message keeps its priority property.
-fn priority_in(queue: QueueId, message: &StoredMessage) -> Priority {
-    let is_plain = message.dead_letter.is_none() && queue.part().is_none();
-    if is_plain { message.properties.priority } else { Priority::default() }
 }
 
 /// Whether such messages are indexed by id.

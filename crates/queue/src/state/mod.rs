@@ -25,6 +25,7 @@ mod idempotency;
 mod invariants;
 mod journals;
 mod key_lists;
+mod key_upgrade;
 mod keys;
 mod lanes;
 mod machines;
@@ -33,6 +34,7 @@ mod messages;
 mod order;
 mod outgoing;
 mod places;
+mod positions;
 mod producers;
 mod queues;
 mod reads;
@@ -56,7 +58,7 @@ mod waiting_sends;
 mod work;
 
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{Aside, QueueName, Settings, SettingsInForce, Timestamp, UserId, Xid};
+use handfast_protocol::{Aside, Order, QueueName, Settings, SettingsInForce, Timestamp, UserId, Xid};
 use handfast_store::{Overlay, Store, StoreError};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -78,7 +80,7 @@ pub use producers::ProducerPlace;
 pub(crate) use returns::blamed;
 
 use crate::command::RemovalFate;
-use crate::limits::QUEUES_MAX;
+use crate::limits::{ORDER_LEVEL, QUEUES_MAX};
 use crate::remote::RemoteCommand;
 use crate::topic::{TopicCommand, TopicRefused};
 use crate::{Command, Done, MessageKey, QueueId, Refused};
@@ -147,7 +149,7 @@ impl State {
         let (once, recent, first_time) = (IdempotencyKeys::open(store)?, Recent::default(), Aside::default());
         let (outgoing, arrivals, dead_letter_queues) =
             (OutgoingQueues::open(&overlay)?, Arrivals::open(&overlay)?, Aside::default());
-        Ok(State {
+        let mut state = State {
             queues,
             branches,
             foreign: ForeignRecords::open(&overlay)?,
@@ -157,7 +159,7 @@ impl State {
             producers,
             groups,
             key_lists: KeyLists::new(),
-            held_keys: HeldKeys::open(&overlay)?,
+            held_keys: HeldKeys::default(),
             generated: Generated::open(&overlay)?,
             promoted: Promoted::default(),
             level: 0,
@@ -172,7 +174,9 @@ impl State {
             has_distributed: Aside::default(),
             dead_letter_queues,
             first_time,
-        })
+        };
+        state.open_held_keys(&overlay)?;
+        Ok(state)
     }
 
     /// Sets the active feature level. Entries of an earlier level must produce the same state as they did originally
@@ -251,7 +255,11 @@ impl State {
             Command::By { user, command } => self.execute(overlay, now, user, *command),
             Command::CreateQueue { name, settings, principal } => {
                 let validated = self.validate_create_queue(&name);
-                Ok(validated.map(|()| Done::Created(self.queues.create(overlay, now, name, settings, principal))))
+                Ok(validated.map(|()| {
+                    let queue = self.queues.create(overlay, now, name, settings, principal);
+                    self.reserve_positions(queue);
+                    Done::Created(queue)
+                }))
             }
             Command::CreateTemporaryQueue { name, settings, principal } => {
                 self.apply_create_temporary(overlay, now, name, settings, principal)
@@ -284,6 +292,8 @@ impl State {
             }
             Command::Due { messages } => self.apply_due(overlay, now, &messages).map(Ok),
             Command::EndDelays { messages } => self.apply_end_delays(overlay, now, &messages).map(Ok),
+            Command::IndexKeys { queue } => self.apply_index_keys(overlay, queue).map(Ok),
+            Command::Unblock { message, error } => self.apply_unblock(overlay, now, message, error).map(Ok),
             Command::ForgetSenders => self.apply_forget_senders(overlay).map(Ok),
             Command::SetAside { messages } => self.apply_defer_retries(overlay, now, &messages).map(Ok),
             Command::SendOnce { once, sends } => self.apply_idempotent_send(overlay, now, &once, sends),
@@ -363,6 +373,8 @@ impl State {
             | Command::Due { .. }
             | Command::SetAside { .. }
             | Command::EndDelays { .. }
+            | Command::IndexKeys { .. }
+            | Command::Unblock { .. }
             | Command::ForgetSenders
             | Command::Replay(_)
             | Command::Topic(_)
@@ -401,7 +413,10 @@ impl State {
         if signs && !record.settings.require.signed() && self.subscribed_to(queue).next().is_some() {
             return Err(TopicRefused::Signed { queue: record.name.clone() }.into());
         }
-        let reorders = record.settings.changed(changes).is_ok_and(|after| after.order != record.settings.order);
+        let has_same_keys = |order| matches!(order, Order::Queue | Order::Key) && self.level >= ORDER_LEVEL;
+        let before = record.settings.order;
+        let after = record.settings.changed(changes).map_or(before, |after| after.order);
+        let reorders = after != before && !(has_same_keys(before) && has_same_keys(after));
         let is_in_use = record.messages > 0 || self.branches.blocking_delete_of(queue).is_some();
         if reorders && is_in_use && !is(Mutant::ReordersNonEmpty) {
             return Err(Refused::OrderInUse { name: record.name.clone() });

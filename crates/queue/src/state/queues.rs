@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use handfast_protocol::{Aside, Order, Priority, QueueName, QueuePart, Settings, SettingsInForce, Timestamp};
+use handfast_protocol::{Aside, QueueName, QueuePart, Settings, SettingsInForce, Timestamp};
 use handfast_store::{Overlay, StoreError};
 
 use super::empty_ranges::EmptyRanges;
 use super::keys::{Key, KeyKind};
 use super::records;
-use crate::codec::{self, Counters};
+use crate::codec::{self, Counters, OrderMarks};
 use crate::command::RemovalFate;
 use crate::{MessageKey, QueueId, QueueRecord, Tally};
 
@@ -41,6 +41,8 @@ pub(super) struct QueueEntry {
     /// The number of messages with a status record. While it is zero, status lookups are skipped.
     pub statuses: u64,
     pub empty: EmptyRanges,
+    /// `None` in place of the default, once the log entry is finished.
+    pub marks: Option<Box<OrderMarks>>,
     pub tally: Aside<Tally>,
 }
 
@@ -52,7 +54,7 @@ fn is_counted(id: QueueId) -> bool {
 
 impl QueueEntry {
     fn new(record: QueueRecord) -> QueueEntry {
-        QueueEntry { record, statuses: 0, empty: EmptyRanges::default(), tally: Aside::default() }
+        QueueEntry { record, statuses: 0, empty: EmptyRanges::default(), marks: None, tally: Aside::default() }
     }
 }
 
@@ -85,10 +87,12 @@ impl Queues {
         }
         for (key, value) in records::all(overlay, KeyKind::Counters)? {
             let Key::Counters(id) = key else { unreachable!("the range holds only keys of its kind") };
-            let counters = codec::decode_counters(&value).map_err(|cause| records::unreadable(&key, &cause))?;
+            let (counters, marks) =
+                codec::decode_counters(&value).map_err(|cause| records::unreadable(&key, &cause))?;
             if let Some(entry) = queues.by_id.get_mut(&id) {
                 queues.bytes += if is_counted(id) { counters.bytes } else { 0 };
                 entry.set_counters(counters);
+                entry.marks = marks;
             }
         }
         Ok(queues)
@@ -294,14 +298,13 @@ impl Queues {
         self.by_id.get_mut(&id).expect("a validated command names a queue that exists")
     }
 
-    /// Assigns a new message the next position in its queue and priority level, and updates the counters. Also returns
-    /// the queue's order. A keyed queue ignores the priority.
-    pub(super) fn arrive(&mut self, id: QueueId, priority: Priority, size: u64) -> (MessageKey, Order) {
+    /// Counts a new message, and returns its queue, where it needs a position.
+    pub(super) fn arrive(&mut self, id: QueueId, size: u64) -> &mut QueueEntry {
         self.bytes += if is_counted(id) { size } else { 0 };
         let entry = self.change(id);
-        let order = entry.record.order();
-        let priority = if order.is_keyed() { Priority::default() } else { priority };
-        (entry.arrive(MessageKey::priority_level_of(priority), size), order)
+        entry.record.messages += 1;
+        entry.record.bytes += size;
+        entry
     }
 
     /// Updates the counters for a removed message, and returns its queue.
@@ -326,6 +329,7 @@ impl Queues {
     pub(super) fn received_from(&mut self, id: QueueId) -> bool {
         let entry = self.by_id.get_mut(&id).expect("a validated command names a queue that exists");
         entry.tally.0.received += 1;
+        entry.marks.iter_mut().for_each(|marks| marks.is_unblocked = false);
         entry.record.has_journal()
     }
 
@@ -345,20 +349,30 @@ impl Queues {
     /// Writes the counters of the queues that the log entry changed, once each.
     pub(super) fn finish(&mut self, overlay: &mut Overlay<'_>) {
         for id in std::mem::take(&mut self.changed) {
-            let entry = self.by_id.get(&id).expect("a removed queue is taken off the list");
-            records::put(overlay, &Key::Counters(id), codec::encode_counters(&entry.counters()));
+            let entry = self.by_id.get_mut(&id).expect("a removed queue is taken off the list");
+            entry.marks.take_if(|marks| **marks == OrderMarks::default());
+            records::put(
+                overlay,
+                &Key::Counters(id),
+                codec::encode_counters(&entry.counters(), entry.marks.as_deref()),
+            );
         }
     }
 }
 
 impl QueueEntry {
-    fn arrive(&mut self, priority_level: u8, size: u64) -> MessageKey {
+    /// Assigns the next position of a priority level.
+    pub(super) fn append(&mut self, priority_level: u8) -> MessageKey {
         let next = &mut self.record.next_sequence[usize::from(priority_level)];
         let key = MessageKey { queue: self.record.id, priority_level, sequence: *next };
         *next += 1;
-        self.record.messages += 1;
-        self.record.bytes += size;
         key
+    }
+
+    /// The rank of the next message. It is its sequence as long as the queue has had only one priority.
+    pub(super) fn next_rank(&self) -> u64 {
+        let first = self.record.id.first_sequence();
+        first + self.record.next_sequence.iter().map(|next| next - first).sum::<u64>()
     }
 
     fn leave(&mut self, key: &MessageKey, size: u64) {
@@ -369,6 +383,7 @@ impl QueueEntry {
         if self.record.messages == 0 {
             self.empty.clear();
             self.record.head = self.record.next_sequence;
+            self.marks.iter_mut().for_each(|marks| (marks.listed_from, marks.unindexed) = ([None; 8], None));
         } else {
             self.empty.remove(&mut self.record.head, key.priority_level, key.sequence);
         }

@@ -213,8 +213,8 @@ impl State {
         Ok(())
     }
 
-    /// Returns at most `limit` messages that have expired, are due in `+later` or have reached their retry in a keyed
-    /// queue, earliest first. A message may be listed twice. Messages with a holder are skipped (P17, Q13).
+    /// Returns at most `limit` messages that have expired, are due in `+later` or have a key and have reached their
+    /// retry, earliest first. A message may be listed twice. Messages with a holder are skipped (P17, Q13).
     pub fn due(&self, store: &dyn Store, now: Timestamp, limit: usize) -> Result<Vec<MessageKey>, StoreError> {
         let mut found = Vec::new();
         self.visit_expiry(store, &mut |time, key| {

@@ -10,6 +10,7 @@ use handfast_store::{Overlay, Store, StoreError};
 
 use super::State;
 use super::empty_ranges::PRIORITY_LEVELS;
+use crate::limits::ORDER_LEVEL;
 use crate::{Blame, Done, MessageKey, QueueId, Refused, SettingsInForce, Status, StoredMessage};
 
 impl State {
@@ -35,6 +36,26 @@ impl State {
             }
         }
         Ok(Done::Removed(left))
+    }
+
+    pub(super) fn apply_unblock(
+        &mut self,
+        overlay: &mut Overlay<'_>,
+        now: Timestamp,
+        key: MessageKey,
+        error: String,
+    ) -> Result<Done, StoreError> {
+        if !self.may_unblock(key.queue) {
+            return Ok(Done::Removed(Vec::new()));
+        }
+        self.queues.change(key.queue).marks.get_or_insert_default().is_unblocked = !is(Mutant::UnblocksAgain);
+        self.apply_return(overlay, now, &[key], (Some(&Blame::Reject { error }), Duration::ZERO))
+    }
+
+    /// Whether [`Command::Unblock`](crate::Command::Unblock) would make a dead letter in this queue (Q73).
+    pub fn may_unblock(&self, queue: QueueId) -> bool {
+        let entry = self.queues.get(queue).filter(|_| self.level >= ORDER_LEVEL);
+        entry.is_some_and(|entry| entry.marks.as_ref().is_none_or(|marks| !marks.is_unblocked))
     }
 
     /// Returns whether the message reached its limit and left the queue.
@@ -65,7 +86,7 @@ impl State {
             }
             Some(_) | None => {
                 self.write_status(overlay, key, &status)?;
-                if is(Mutant::PassesRetryingKey) && self.order_of(key.queue).is_keyed() {
+                if is(Mutant::PassesRetryingKey) && self.key_of(overlay, key)?.is_some() {
                     return Ok(self.apply_defer_retries(overlay, now, &[*key])? != Done::Removed(Vec::new()));
                 }
                 Ok(false)
@@ -81,7 +102,7 @@ impl State {
         after: Option<MessageKey>,
         limit: usize,
     ) -> Result<Vec<MessageKey>, StoreError> {
-        let Some(entry) = self.queues.get(queue) else { return Ok(Vec::new()) };
+        let Some(entry) = self.queues.get(queue).filter(|entry| entry.statuses > 0) else { return Ok(Vec::new()) };
         for priority_level in after.map_or(0, |key| key.priority_level)..PRIORITY_LEVELS {
             let from = after.filter(|key| key.priority_level == priority_level).map_or(0, |key| key.sequence + 1);
             if let Some((sequence, _)) = entry.occupied(priority_level, from, u64::MAX).into_iter().next() {

@@ -103,6 +103,9 @@ impl State {
             let chunk = self.occupied(overlay, step.queue, next, step.through, chunk_limit)?;
             let is_last = chunk.len() < chunk_limit;
             for (key, message) in chunk {
+                if !self.move_earlier_of_key(overlay, now, step, (&key, &message), &mut progress)? {
+                    return Ok((progress.removed, Some(key)));
+                }
                 progress.looked_at += 1;
                 progress.bytes += message.size();
                 progress.last = Some(key);
@@ -112,6 +115,36 @@ impl State {
                 return Ok((progress.removed, None));
             }
         }
+    }
+
+    /// Moves the messages that precede this one in its key, but have a lower priority, so that the move would reach
+    /// them too late (Q70). Returns whether the step has room for this message.
+    fn move_earlier_of_key(
+        &mut self,
+        overlay: &mut Overlay<'_>,
+        now: Timestamp,
+        step: &Step,
+        (key, message): (&MessageKey, &StoredMessage),
+        progress: &mut Progress,
+    ) -> Result<bool, StoreError> {
+        let has_room = |progress: &Progress| progress.looked_at < step.limit.clamp(1, SWEEP_MESSAGES_MAX);
+        while matches!(step.fate, RemovalFate::MoveTo(_))
+            && has_room(progress)
+            && let Some(first) = self.next_to_move(overlay, key, message)?
+            && first.priority_level > step.through.priority_level
+        {
+            let earlier = records::must_get(overlay, &Key::Message(first), codec::decode_message)?;
+            let size = earlier.size();
+            if !self.sweep_message(overlay, now, step, &first, earlier)? {
+                break;
+            }
+            (progress.removed, progress.looked_at) = (progress.removed + 1, progress.looked_at + 1);
+            progress.bytes += size;
+            if progress.bytes >= SWEEP_BYTES_MAX {
+                return Ok(false);
+            }
+        }
+        Ok(has_room(progress))
     }
 
     /// Returns whether the message was removed. A locked message is removed when its holder releases it (P17), as
@@ -128,7 +161,7 @@ impl State {
         if self.is_in_flight(key) {
             return Ok(false);
         }
-        if matches!(step.fate, RemovalFate::MoveTo(_)) && self.waits_for_key(overlay, key, &message)? {
+        if matches!(step.fate, RemovalFate::MoveTo(_)) && self.next_to_move(overlay, key, &message)? != Some(*key) {
             return Ok(false);
         }
         let is_free = self.branches.holder(key).is_none() && !step.locked.contains(key);

@@ -177,7 +177,8 @@ impl State {
         let mut all = validated.staged;
         all.push(work);
         self.note_prepared(overlay, &xid, &all);
-        self.branches.prepare(xid, PreparedBranch::new(now, stage, &all));
+        self.branches.prepare(xid.clone(), PreparedBranch::new(now, stage, &all));
+        self.hold_prepared_keys(overlay, &xid)?;
         Ok(Ok(Done::Prepared))
     }
 
@@ -288,6 +289,7 @@ impl State {
         let record = records::must_get(overlay, &key, codec::decode_branch)?;
         records::delete(overlay, &key);
         self.foreign.remove(overlay, xid);
+        self.release_prepared_keys(overlay, xid)?;
         Ok(record.work)
     }
 

@@ -62,6 +62,8 @@ fn of_queue(command: &queue::Command) -> &'static str {
         Command::ForgetSenders => "forget-senders",
         Command::Replay(_) => "replay",
         Command::SetAside { .. } => "set-aside",
+        Command::IndexKeys { .. } => "index-keys",
+        Command::Unblock { .. } => "unblock",
         Command::SendOnce { .. } => "send-once",
         Command::Topic(
             TopicCommand::Subscribe { .. } | TopicCommand::Resubscribe { .. } | TopicCommand::SetFilters { .. },

@@ -46,8 +46,8 @@ impl Leader {
     /// Grants a hold if the queue limits which messages are processed at the same time (P171). Returns whether it does.
     pub(super) fn hold_after_timeout(&mut self, context: StepContext<'_>, id: GlobalId, queue: QueueId) -> bool {
         let queues = &context.state.queue;
-        let is_limited = queues.order_of(queue).is_keyed()
-            || queues.queue(queue).is_some_and(|record| record.settings.max_active != u32::MAX);
+        let is_limited =
+            queues.has_order(queue) || queues.queue(queue).is_some_and(|record| record.settings.max_active != u32::MAX);
         if is_limited {
             self.coordinator.hold_after_timeout(context.now, id);
         }

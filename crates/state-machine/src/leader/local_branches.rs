@@ -124,7 +124,7 @@ impl Leader {
             let received = queues.branch(&xid).into_iter().flat_map(|branch| &branch.receives);
             let awaited = received
                 .filter_map(|key| queues.queue(key.queue))
-                .filter(|it| queues.order_of(it.id).is_keyed() || it.settings.limits_consumers());
+                .filter(|it| queues.has_order(it.id) || it.settings.limits_consumers());
             self.lingering_queues.extend(awaited.map(|record| record.id));
         }
         let mut actions = Vec::new();

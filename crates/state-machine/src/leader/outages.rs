@@ -1,5 +1,5 @@
 //! Tells the queue leader whether an outage explains a rollback, and probes the transaction's resources before a
-//! message is dead-lettered or passed (P131, Q34).
+//! message is dead-lettered (P131).
 
 use std::collections::BTreeMap;
 
@@ -108,7 +108,7 @@ impl Leader {
             self.step_coordinator(context, coordinator::Event::Called { call, result }, out)?;
             if has_failed {
                 for id in self.coordinator.cut_off() {
-                    self.manager.await_database(&context.state.queue, context.now, &local_branch(id));
+                    self.manager.await_database(&context.state.queue, &local_branch(id));
                 }
             }
             return Ok(());

@@ -53,7 +53,7 @@ pub struct Scenario {
     pub keys: u32,
     /// With 1, the key is the message's correlation id.
     pub correlated: u32,
-    /// With 1, every third receive from a keyed queue names a key.
+    /// With 1, every third receive from a queue with keys names a key.
     pub by_key: u32,
     /// With 1, PostgreSQL has a synchronous standby, and every client's wait for it is cancelled (P124). A flush then
     /// stands for replication, and a power failure for a failover.
@@ -149,7 +149,9 @@ impl Scenario {
     pub(crate) fn order(&self) -> Order {
         match (self.keys, self.correlated) {
             (0, _) => Order::Queue,
-            (_, 0) => Order::Key,
+            // Below level 33, keys do not count by default.
+            (_, 0) if self.cluster > 1 => Order::Key,
+            (_, 0) => Order::Queue,
             (_, _) => Order::Correlation,
         }
     }

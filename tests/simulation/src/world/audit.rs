@@ -138,7 +138,7 @@ impl World {
         }
     }
 
-    /// Lists the keys of a queue, if it is keyed. The pages are short, so that there are several.
+    /// Lists the keys of a queue, if they count there. The pages are short, so that there are several.
     fn audit_keys(&mut self, queue: &QueueName) {
         let (mut listed, mut after) = (Vec::new(), None);
         loop {

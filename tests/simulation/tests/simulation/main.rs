@@ -8,6 +8,7 @@ mod clocks;
 mod cluster;
 mod combined;
 mod consumer_limits;
+mod default_order;
 mod delivery;
 mod determinism;
 mod exhaustive;

@@ -82,11 +82,10 @@ fn a_timed_out_handler_keeps_its_message_until_it_ends() {
 fn each_mutant_is_detected() {
     use handfast_mutants::{Mutant, choose};
     type Run = fn(u64) -> Result<(), Violation>;
-    let expected: [(Mutant, Run, &str); 18] = [
+    let expected: [(Mutant, Run, &str); 17] = [
         (Mutant::ReturnsWhileRunning, overrun, "A8"),
-        (Mutant::PassesInRestart, |seed| restart_in_commit(Order::Any, seed), "A8"),
+        (Mutant::PassesInRestart, |seed| restart_in_commit(Order::Receives, seed), "A8"),
         (Mutant::PassesPostponed, |seed| postponements(Order::Keys, seed), "A8"),
-        (Mutant::PassesInRestart, |seed| restart(Order::Any, seed), "A8"),
         (Mutant::IgnoresStrictOrder, |seed| bad_deployment(Order::Strict, seed), "A8"),
         (Mutant::CountsInOutages, |seed| seen_outage(Order::Any, seed), "A9"),
         (Mutant::DeadLettersUnprobed, |seed| seen_outage(Order::Any, seed), "A9"),

@@ -20,6 +20,7 @@ type RequestResult = Result<Response, RequestRefused>;
 
 /// A world with one queue, and its requests.
 struct Fixture {
+    passes_failed: bool,
     world: World,
     requests: u64,
 }
@@ -30,7 +31,7 @@ impl Fixture {
         world.checks = false;
         let settings = Arc::default();
         world.apply_command(Command::CreateQueue { name: orders(), settings, principal: String::new() }).unwrap();
-        Fixture { world, requests: 0 }
+        Fixture { passes_failed: true, world, requests: 0 }
     }
 
     /// Sends a request, and returns the immediate responses.
@@ -83,7 +84,12 @@ impl Fixture {
     }
 
     fn receive(&mut self, branch: &str, wait: Duration) -> Vec<RequestResult> {
-        self.send_request(Request::Receive { xid: Some(xid(branch)), queue: orders(), wait, passes_failed: false })
+        self.send_request(Request::Receive {
+            xid: Some(xid(branch)),
+            queue: orders(),
+            wait,
+            passes_failed: self.passes_failed,
+        })
     }
 
     /// Receives up to `count` messages in a branch, and returns their positions.
@@ -158,6 +164,7 @@ fn more_delayed_messages_than_are_tracked_are_all_found_again() {
     assert_eq!(fixture.drain("t1", usize::MAX).len(), count);
     fixture.roll_back("t1", failed());
     fixture.start("t2");
+    fixture.passes_failed = false;
     assert_eq!(fixture.drain("t2", usize::MAX), Vec::<u64>::new(), "all of them are delayed");
     fixture.pass(Duration::from_millis(100));
     assert_eq!(fixture.drain("t2", usize::MAX), (0..count as u64).collect::<Vec<_>>());
@@ -165,18 +172,17 @@ fn more_delayed_messages_than_are_tracked_are_all_found_again() {
 }
 
 #[test]
-fn a_queue_with_too_many_delayed_messages_waits_for_the_first_of_them() {
+fn beyond_so_many_delayed_messages_the_others_give_up_their_positions() {
     let mut fixture = Fixture::new();
-    fixture.fill(DELAYED_KEYS_MAX + 1);
+    fixture.fill(DELAYED_KEYS_MAX + 11);
     fixture.start("t1");
-    fixture.drain("t1", DELAYED_KEYS_MAX);
+    fixture.drain("t1", DELAYED_KEYS_MAX + 10);
     fixture.roll_back("t1", failed());
     fixture.start("t2");
-    assert_eq!(fixture.receive("t2", Duration::from_secs(5)), vec![], "the last message lies beyond the window");
-    assert_eq!(fixture.world.manager.next_tick(), Some(fixture.world.now.after(Duration::from_millis(100))));
-    let answered = fixture.pass(Duration::from_millis(100));
-    assert!(matches!(&answered[..], [Ok(Response::Received(first))] if first.key.sequence == 0), "{answered:?}");
-    assert_eq!(fixture.drain("t2", usize::MAX).len(), DELAYED_KEYS_MAX);
+    assert_eq!(fixture.drain("t2", 1), [DELAYED_KEYS_MAX as u64 + 10]);
+    fixture.apply_all();
+    let later = fixture.world.state.queue_named(&orders().with(handfast_protocol::QueuePart::Later));
+    assert_eq!(later.map(|later| later.messages), Some(10));
 }
 
 /// A search that skips very many held messages yields to other work, and reports "no message" only once it is complete.

@@ -94,7 +94,7 @@ impl Oracle {
                 self.receives.insert(self.requests + 1, pending);
                 self.send_request(
                     connection,
-                    Request::Receive { xid: branch, queue: name_of(QUEUES[queue]), wait, passes_failed: false },
+                    Request::Receive { xid: branch, queue: name_of(QUEUES[queue]), wait, passes_failed: true },
                 );
             }
             Op::Start { connection, branch, timeout } => {

@@ -52,7 +52,8 @@ impl Consumer {
         let changes = settings.iter().fold(Settings::new(), |all, (name, text)| all.set(name, text).unwrap());
         let settings = SettingsInForce::default().changed(&changes).unwrap().into();
         world.apply_command(Command::CreateQueue { name: orders(), settings, principal: String::new() }).unwrap();
-        let (batch, work, pause) = (Batch::of(1), Duration::from_millis(10), Duration::ZERO);
+        let (batch, work, pause) =
+            (Batch { passes_failed: true, ..Batch::of(1) }, Duration::from_millis(10), Duration::ZERO);
         let (tries, committed) = (Vec::new(), Vec::new());
         Consumer { world, requests: 0, sent: 0, keys: None, batch, work, pause, tries, committed, probes: 0 }
     }
@@ -178,9 +179,9 @@ impl Consumer {
 fn p190_a_good_message_passes_and_the_others_return_in_order_after_the_migration() {
     for (count, seconds, batch) in [(30, 10, 1), (1_000, 60, 1), (1_000, 60, 10), (20_000, 300, 1)] {
         let mut consumer = Consumer::with(count + 1);
-        consumer.batch = Batch::of(batch);
+        consumer.batch.max = batch;
         consumer.run(seconds, broken(0..count));
-        assert_eq!((&consumer.committed[..], consumer.probes), (&[count][..], 1), "behind {count}");
+        assert_eq!((&consumer.committed[..], consumer.probes), (&[count][..], 0), "behind {count}");
         consumer.run(4, migrated);
         assert!(consumer.committed.len() > 30, "behind {count}");
         consumer.run(count / 100, migrated);
@@ -209,10 +210,15 @@ fn p190_a_receive_with_a_selector_passes_any_number() {
 }
 
 #[test]
-fn q34_nothing_is_passed_in_the_first_five_seconds() {
-    let mut consumer = Consumer::with(2);
-    consumer.run(4, broken(0..1));
-    assert!(consumer.committed.is_empty() && consumer.tries.len() < 12, "{:?}", consumer.tries);
+fn q31_a_lone_consumer_passes_nothing_and_makes_no_dead_letter() {
+    for selector in [None, Some("JMSPriority >= 0".parse().unwrap())] {
+        let mut consumer = Consumer::with(3);
+        consumer.batch = Batch { selector, ..Batch::of(1) };
+        consumer.run(300, broken(0..1));
+        assert!(consumer.committed.is_empty() && consumer.stall().contains("column total"));
+        consumer.run(4, migrated);
+        assert_eq!(consumer.committed, [0, 1, 2]);
+    }
 }
 
 #[test]
@@ -254,7 +260,7 @@ fn p190_a_later_receive_in_order_finds_the_waiting_messages_in_their_positions()
         consumer.run(7, broken(0..5));
         consumer.send(1);
         consumer.batch.passes_failed = false;
-        consumer.run(2, migrated);
+        consumer.run(4, migrated);
         assert_eq!(consumer.committed, Vec::from_iter(0..6));
     }
 }

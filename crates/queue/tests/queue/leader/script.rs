@@ -65,6 +65,7 @@ impl Script {
                 self.deferred_results.clear();
                 return self.world.crash();
             }
+            ["upgrade"] => return self.world.restart_at(handfast_queue::limits::ORDER_LEVEL),
             ["level", level] => return self.world.state.set_level(level.parse().unwrap()),
             ["host", last] => return self.world.manager.set_address(Some([192, 0, 2, number(last) as u8].into())),
             ["space", space] => {

@@ -66,6 +66,8 @@ impl World {
             Command::Due { messages } => format!("Due {}", self.keys(messages)),
             Command::EndDelays { messages } => format!("EndDelays {}", self.keys(messages)),
             Command::ForgetSenders => "ForgetSenders".to_owned(),
+            Command::IndexKeys { .. } => "IndexKeys".to_owned(),
+            Command::Unblock { message, .. } => format!("Unblock {}", self.keys(&[*message])),
             Command::SetAside { messages } => format!("SetAside {}", self.keys(messages)),
             Command::SendOnce { once, sends } => format!("SendOnce {} {}", once.id, self.sends(sends)),
             Command::ReturnDeadLetters { messages, to } => {

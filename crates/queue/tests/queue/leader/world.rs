@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use handfast_protocol::Timestamp;
 use handfast_queue::leader::{Action, Event, Manager, Proposal, Sizes};
-use handfast_queue::limits::ACKNOWLEDGMENTS_LEVEL;
+use handfast_queue::limits::ORDER_LEVEL;
 use handfast_queue::state::{Promoted, State};
 use handfast_queue::{Command, Done, Refused};
 use handfast_store::{MemStore, Overlay, Store};
@@ -27,7 +27,8 @@ pub struct World {
 impl World {
     pub fn new() -> World {
         let store = MemStore::default();
-        let state = State::open(&store).unwrap();
+        let mut state = State::open(&store).unwrap();
+        state.set_level(ORDER_LEVEL);
         let manager = Manager::new(&state, MANAGER_ID, 0, Sizes::default());
         let mut world = World {
             store,
@@ -45,11 +46,18 @@ impl World {
 
     /// Crashes the process, losing unapplied commands, and starts a new epoch.
     pub fn crash(&mut self) {
+        self.restart_at(self.state.level());
+    }
+
+    /// Like [`World::crash`], with a new epoch at this feature level.
+    pub fn restart_at(&mut self, level: u16) {
+        let before = self.state.level();
         self.in_flight.clear();
         self.promoted = Promoted::default();
         self.epoch += 1;
         self.state = State::open(&self.store).unwrap();
-        self.state.set_level(ACKNOWLEDGMENTS_LEVEL);
+        self.state.set_level(before);
+        self.state.raise_level(level);
         self.state.set_manager(MANAGER_ID);
         let mut overlay = Overlay::new(&self.store);
         self.state.begin_epoch(&mut overlay, self.now).unwrap();

@@ -133,6 +133,7 @@ impl Model {
                 (self.producers, self.once) = Default::default();
                 Ok(Done::Set)
             }
+            Command::IndexKeys { .. } | Command::Unblock { .. } => unreachable!("the model of keys covers it"),
             Command::SetAside { messages } => Ok(self.set_aside(&messages)),
             Command::SendOnce { once, sends } => self.send_once(once, sends),
             Command::CreateTemporaryQueue { name, .. } => unreachable!("the simulation of replies has {name}"),

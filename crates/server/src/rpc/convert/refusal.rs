@@ -115,7 +115,7 @@ fn queue_refusal_code(refused: &leader::RequestRefused) -> Code {
         RequestRefused::NotKeyed { .. } | RequestRefused::NeverKeyed { .. } | RequestRefused::NoConsumers { .. } => {
             Code::Invalid
         }
-        RequestRefused::SelectorOfKeyed { .. } | RequestRefused::ChoiceInStrictOrder { .. } => Code::SelectorInvalid,
+        RequestRefused::ChoiceInStrictOrder { .. } => Code::SelectorInvalid,
         RequestRefused::TooManySelectors { .. } => Code::TooMuch,
         RequestRefused::NeverPublic { .. }
         | RequestRefused::Transit { .. }

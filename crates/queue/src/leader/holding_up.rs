@@ -1,0 +1,158 @@
+//! Messages that hold up others: how long they have, when that is reported (Q36), and when one without a key becomes a
+//! dead letter for it (Q73).
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+
+use handfast_protocol::settings::RetryDelays;
+use handfast_protocol::{MessageId, Selector, SettingsInForce, Timestamp};
+use handfast_store::{Overlay, StoreError};
+
+use super::Manager;
+use super::context::StepContext;
+use super::dispatch::Search;
+use super::event::earlier;
+use super::in_flight::Continuation;
+use super::limits::{
+    AWAITED_MAX, FAILURES_BEFORE_UNBLOCK, RETRIES_EXAMINED_MAX, SEARCH_SKIPS_MAX, STALLED_AFTER, UNBLOCKED_AFTER,
+};
+use super::locks::Owner;
+use super::purge::full_range;
+use super::returned::History;
+use crate::{Blame, Command, MessageKey, QueueId};
+
+/// The messages without a key that a receive in order has waited for or retried: since when, and with which selector.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Awaited(BTreeMap<MessageKey, (Timestamp, Option<Selector>)>);
+
+impl Awaited {
+    pub fn remove(&mut self, key: &MessageKey) {
+        self.0.remove(key);
+    }
+}
+
+impl Manager {
+    pub(super) fn note_awaited(&mut self, now: Timestamp, key: MessageKey, search: &Search) {
+        let awaited = &mut self.awaited.0;
+        if awaited.contains_key(&key) {
+            return;
+        }
+        if awaited.len() >= AWAITED_MAX {
+            awaited.pop_last();
+        }
+        awaited.insert(key, (now, search.selector.clone()));
+        self.failing.note_return(key.queue, now, false);
+    }
+
+    /// Records that a receive waits for a failed message. When that is about to become a dead letter for holding up
+    /// others, its default retry delay ends early for a last try.
+    pub(super) fn await_failed(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        search: &mut Search,
+        key: MessageKey,
+    ) -> Result<(), StoreError> {
+        self.note_awaited(cx.now, key, search);
+        let has_defaults = |settings: &SettingsInForce| {
+            let default = SettingsInForce::default();
+            (settings.max_attempts, settings.max_abandoned) == (default.max_attempts, default.max_abandoned)
+                && settings.retry == RetryDelays::default()
+        };
+        if !self.is_free(cx, &key) || !cx.state.queue(key.queue).is_some_and(|queue| has_defaults(&queue.settings)) {
+            return Ok(());
+        }
+        match self.unblock_at(cx, key, self.returned.of(&key))? {
+            Some(at) if at <= cx.now && cx.state.status(cx.store, &key)?.not_before > cx.now => {
+                self.ready.touch(key.queue, |window| window.forget(&key));
+                self.locks.lock(key, Owner::Command);
+                self.locks.note_returning(key);
+                let messages = vec![key];
+                self.in_flight.propose(cx.out, Command::EndDelays { messages }, Continuation::LastTry { key });
+            }
+            at => search.wake = earlier(search.wake, at.filter(|at| *at > cx.now)),
+        }
+        Ok(())
+    }
+
+    /// Whether this counted failure makes the message a dead letter, because it holds up others. `history` includes it.
+    pub(super) fn unblocks(&self, cx: &StepContext<'_>, key: MessageKey, history: History, blame: &Blame) -> bool {
+        let (Some(queue), default) = (cx.state.queue(key.queue), SettingsInForce::default()) else { return false };
+        let has_default_limit = match blame {
+            Blame::Message { .. } => queue.settings.max_attempts == default.max_attempts,
+            _ => queue.settings.max_abandoned == default.max_abandoned,
+        };
+        // An error of the store is fatal when the message is next read.
+        has_default_limit
+            && history.counted >= FAILURES_BEFORE_UNBLOCK
+            && self.unblock_at(cx, key, history).is_ok_and(|at| at.is_some_and(|at| at <= cx.now))
+    }
+
+    /// The earliest time at which the message's next counted failure can make it a dead letter, if one can.
+    fn unblock_at(
+        &self,
+        cx: &StepContext<'_>,
+        key: MessageKey,
+        history: History,
+    ) -> Result<Option<Timestamp>, StoreError> {
+        let may_unblock = history.counted + 1 >= FAILURES_BEFORE_UNBLOCK
+            && Manager::keeps_order(cx, key.queue)
+            && cx.state.may_unblock(key.queue);
+        let (Some((awaited_since, _)), true) = (self.awaited.0.get(&key), may_unblock) else { return Ok(None) };
+        let quiet_since = self.failing.quiet_since(key.queue).unwrap_or(cx.now);
+        let since = history.counted_since.max(quiet_since).max(*awaited_since);
+        if cx.now.since(since) < UNBLOCKED_AFTER {
+            return Ok(Some(since.after(UNBLOCKED_AFTER)));
+        }
+        Ok(self.next_waits_since(cx, key)?.map(|next| next.max(since).after(UNBLOCKED_AFTER)))
+    }
+
+    /// Since when the next message that the consumer of this awaited one could receive has been there.
+    fn next_waits_since(&self, cx: &StepContext<'_>, key: MessageKey) -> Result<Option<Timestamp>, StoreError> {
+        let selector = self.awaited.0.get(&key).and_then(|(_, selector)| selector.as_ref());
+        let mut found = Ok(None);
+        let since = |place: MessageKey, message: crate::StoredMessage| {
+            let is_wanted = self.is_free(cx, &place)
+                && selector.is_none_or(|selector| selector.matches(&message.selectable(self.date_offset)))
+                && (cx.state.key_hash(&place, &message).is_none() || cx.state.is_first(cx.store, &place)?);
+            let since = message.arrived_at.max(cx.state.status(cx.store, &place)?.not_before);
+            Ok((is_wanted && since <= cx.now).then_some(since))
+        };
+        cx.state.scan(cx.store, key.queue, Some(key), SEARCH_SKIPS_MAX, 16 << 20, &mut |place, message| {
+            found = since(place, message);
+            if matches!(found, Ok(None)) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        })?;
+        found
+    }
+
+    /// Finds a message that has held up others for so long that this is a stall, although it may not have failed: it is
+    /// postponed or in doubt. Returns it with the start of that time.
+    pub(super) fn find_holding_up(
+        &mut self,
+        cx: &StepContext<'_>,
+        queue: QueueId,
+    ) -> Result<Option<(MessageId, MessageKey, Timestamp)>, StoreError> {
+        let has_lasted = |since: &Timestamp| cx.now.since(*since) >= STALLED_AFTER;
+        let (from, through) = full_range(queue);
+        let awaited = self.awaited.0.range(from..=through).map(|(key, (since, _))| (*key, *since));
+        let postponed = self.returned.in_queue(queue).filter_map(|(key, it)| Some((*key, it.postponed_since?)));
+        let waits = awaited.chain(postponed).filter(|(_, since)| has_lasted(since)).take(RETRIES_EXAMINED_MAX);
+        for (key, since) in Vec::from_iter(waits) {
+            let Some(message) = cx.state.message(cx.store, &key)? else {
+                self.forget_returned(&key);
+                continue;
+            };
+            let next_since = match cx.state.key_of(&Overlay::new(cx.store), &key)? {
+                Some((of, turn)) => match cx.state.next_of_key(cx.store, of, turn)? {
+                    Some(next) => cx.state.message(cx.store, &next.place_in(queue))?.map(|next| next.arrived_at),
+                    None => None,
+                },
+                None if self.awaited.0.contains_key(&key) => self.next_waits_since(cx, key)?,
+                None => None,
+            };
+            if let Some(since) = next_since.map(|next| next.max(since)).filter(has_lasted) {
+                return Ok(Some((message.id, key, since)));
+            }
+        }
+        Ok(None)
+    }
+}
