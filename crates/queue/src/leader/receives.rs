@@ -208,8 +208,9 @@ impl Manager {
 
     pub(super) fn time_out_receive(&mut self, cx: &mut StepContext<'_>, id: WaitId) -> Result<(), StoreError> {
         let queue = self.waiting.get(id).map(|waiter| waiter.queue);
-        // The receive gets one search after the backoff, and ends before the next one can begin.
-        if let Some(queue) = queue.filter(|queue| self.failing.backoff(*queue).is_some()) {
+        let awaits_key = |queue| self.ready.get(queue).is_some_and(|window| !window.key_waits.is_empty());
+        // The receive gets one search after such a wait, and ends before the next one can begin.
+        if let Some(queue) = queue.filter(|queue| self.failing.backoff(*queue).is_some() || awaits_key(*queue)) {
             self.serve(cx, queue)?;
         }
         let Some(waiter) = self.waiting.get(id) else { return Ok(()) };
