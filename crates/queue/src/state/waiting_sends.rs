@@ -66,7 +66,9 @@ impl State {
             }
             let key = match self.order_of(send.queue) {
                 Order::Strict => Some(&[][..]),
-                Order::Correlation => Some(&send.properties.correlation_id[..]).filter(|id| !id.is_empty()),
+                Order::Correlation if !send.properties.correlation_id.is_empty() => {
+                    Some(&send.properties.correlation_id[..])
+                }
                 _ => send.more.as_ref().and_then(|more| more.order_key.as_deref()).map(str::as_bytes),
             };
             lanes.extend(key.map(|key| Lane::of_key(send.queue, key)));
