@@ -20,6 +20,7 @@ mod figures;
 mod harness;
 mod http;
 mod in_process;
+mod later_sends;
 mod odbc;
 mod oidc;
 mod operation;

@@ -160,6 +160,7 @@ impl<'h> Analysis<'h> {
             | Fact::Drained { .. }
             | Fact::EarlyWork { .. }
             | Fact::EarlyPrepared { .. }
+            | Fact::SentAfter { .. }
             | Fact::EarlyForgotten { .. }
             | Fact::Corrupted
             | Fact::Repaired

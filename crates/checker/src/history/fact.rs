@@ -80,6 +80,8 @@ pub enum Fact {
     /// The prepare of `within` has succeeded. The process commits its transactions in the order of these facts, and
     /// they all send to one queue.
     EarlyPrepared { transaction: String },
+    /// A client has made the send `by` after these transactions or sends of its own had committed (A60).
+    SentAfter { by: String, earlier: Vec<String> },
     /// A new epoch has begun before the client knew the outcome, and it has written outside of the transaction.
     EarlyForgotten { transaction: String },
     /// The coordinator gave the transaction up because of its timeout.

@@ -1,6 +1,7 @@
 //! A60: whatever a framework does with a transaction that has an early marker, rows are stored at most once, no message
 //! is gone without its rows and its send or a dead letter, and the sends of successive prepares stay in order (P125 to
-//! P128, P144). Not checked: rows from outside of the transaction, if a new epoch has begun before their rejection.
+//! P128, P144). No later send of the client precedes them (P210). Not checked: rows from outside of the transaction, if
+//! a new epoch has begun before their rejection.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,6 +37,13 @@ pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
                 let Some(place) = place else { continue };
                 if let Some((before, earlier)) = latest.insert(fact.process, (place, transaction)) {
                     verdict.check(before < place, || format!("the send of {transaction} has overtaken {earlier}"));
+                }
+            }
+            Fact::SentAfter { by, earlier } => {
+                let Some(place) = place_of(by) else { continue };
+                for (before, earlier) in earlier.iter().filter_map(|earlier| Some((place_of(earlier)?, earlier))) {
+                    verdict
+                        .check(before < place, || format!("the send of {by} precedes {earlier}, which had committed"));
                 }
             }
             _ => {}

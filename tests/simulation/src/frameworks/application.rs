@@ -7,6 +7,7 @@ use handfast_checker::history::Fact;
 use handfast_coordinator::{self as coordinator, EarlyMarker, KnownOutcome, Report, Votes};
 use handfast_protocol::marker::Anchor;
 use handfast_protocol::{ConnectionId, CountedBlame, GlobalId, RequestId};
+use handfast_queue::{ClientId, leader};
 use handfast_state_machine::{Event, Refusal, Request, Response};
 
 use super::{Attempt, TIMEOUT, World, message, rows_of, sent_for};
@@ -21,6 +22,8 @@ pub struct Application {
     connection: Option<ConnectionId>,
     /// The anchor of its current call of `within` (P137).
     anchor: Option<Anchor>,
+    /// The transactions that it has committed at the database since its last plain send, and that send (P210).
+    earlier: Vec<String>,
     step: Step,
     awaited: Option<RequestId>,
     response: Option<Result<Response, Refusal>>,
@@ -52,9 +55,17 @@ enum End {
 }
 
 impl Application {
-    pub fn new(marker: EarlyMarker, receives: bool, connection: ConnectionId) -> Application {
-        let connection = Some(connection);
-        Application { marker, receives, connection, anchor: None, step: Step::Idle, awaited: None, response: None }
+    pub fn new(marker: EarlyMarker, receives: bool) -> Application {
+        Application {
+            marker,
+            receives,
+            connection: None,
+            anchor: None,
+            earlier: Vec::new(),
+            step: Step::Idle,
+            awaited: None,
+            response: None,
+        }
     }
 
     pub fn is_idle(&self) -> bool {
@@ -102,6 +113,7 @@ impl World {
             Step::Closing(id) if marker == EarlyMarker::Joined => {
                 let has_committed = self.database.commit(at).contains(&id);
                 self.database.flush();
+                self.applications[at].earlier.extend(has_committed.then(|| id.to_string()));
                 let report = if has_committed { Report::Committed } else { Report::Uncertain };
                 self.request(at, Step::Asking(id), Request::Coordinator(coordinator::Request::Report { id, report }));
             }
@@ -141,8 +153,11 @@ impl World {
         }
         self.applications[at].anchor = anchor;
         if self.applications[at].connection.is_none() {
-            self.applications[at].connection = Some(self.connect());
+            let connection = self.connect();
+            self.server.step(self.now, Event::Connected { connection, client: ClientId::of(&at.to_string()) });
+            self.applications[at].connection = Some(connection);
         }
+        self.send_plainly(at);
         let request = match self.applications[at].receives {
             true => Request::BeginReceive {
                 timeout: TIMEOUT,
@@ -154,6 +169,19 @@ impl World {
             false => Request::Coordinator(coordinator::Request::Begin { timeout: TIMEOUT }),
         };
         self.request(at, Step::Beginning, request);
+    }
+
+    /// Follows about every other commit with a send outside a transaction, whose response it does not wait for.
+    fn send_plainly(&mut self, at: usize) {
+        let Application { earlier, connection, .. } = &mut self.applications[at];
+        let Some(connection) = connection.filter(|_| earlier.len() > 1 && self.random.coin()) else { return };
+        self.reached.plain_sends += 1;
+        let name = format!("plain{}", self.reached.plain_sends);
+        let earlier = std::mem::replace(earlier, vec![name.clone()]);
+        let messages = vec![message(names::shipments(), &format!("{name} {name}"), None)];
+        let send = leader::Request::Send { xid: None, producer: None, messages };
+        self.server.send_request(self.now, connection, Request::Queue(send));
+        self.note("driver", Fact::SentAfter { by: name, earlier });
     }
 
     fn begun(&mut self, at: usize, response: Option<Result<Response, Refusal>>) {
@@ -273,6 +301,8 @@ impl World {
         for id in self.database.commit(at) {
             if !self.attempts[&id].is_prepared {
                 self.expect_rejection(id);
+            } else if self.applications[at].marker == EarlyMarker::Within {
+                self.applications[at].earlier.push(id.to_string());
             }
         }
     }

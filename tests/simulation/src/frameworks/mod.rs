@@ -1,4 +1,4 @@
-//! Simulates applications whose transactions have early markers (P125 to P128, P137, P144, P157). Their frameworks
+//! Simulates applications whose transactions have early markers (P125 to P128, P137, P144, P157, P210). Their frameworks
 //! commit, roll back and swallow errors at any step. Meanwhile applications die, transactions time out, the server's
 //! calls are late or fail, the database loses power, and in half of the runs the server crashes. The checker judges
 //! rows and messages (A60).
@@ -42,6 +42,8 @@ const OPERATOR: ConnectionId = ConnectionId(1);
 pub struct Reached {
     pub sent: usize,
     pub dead_letters: usize,
+    /// Sends outside a transaction that have followed a commit at the database.
+    pub plain_sends: usize,
     /// Opening statements that have met a `rolled_back` row.
     pub fenced_out: usize,
     /// Responses which said that the database's transaction is still open.
@@ -151,8 +153,7 @@ impl World {
         // At PostgreSQL, `join` inserts its marker last.
         let joined = if kind == ResourceKind::PostgresMarker { EarlyMarker::Within } else { EarlyMarker::Joined };
         for (marker, receives) in [(EarlyMarker::Within, true), (joined, true), (EarlyMarker::Within, false)] {
-            let connection = world.connect();
-            world.applications.push(Application::new(marker, receives, connection));
+            world.applications.push(Application::new(marker, receives));
         }
         world
     }

@@ -15,6 +15,7 @@ fn a_careless_framework_repeats_no_row_and_loses_no_message() {
     let sums = [
         sum(|run| run.sent),
         sum(|run| run.dead_letters),
+        sum(|run| run.plain_sends),
         sum(|run| run.fenced_out),
         sum(|run| run.told_open),
         sum(|run| run.unanchored),
@@ -58,6 +59,8 @@ fn each_mutant_is_detected() {
         (Mutant::BelievesRollback, "times"),
         (Mutant::ConcludesUnflushed, "was sent without row"),
         (Mutant::ConcludesOutOfOrder, "has overtaken"),
+        (Mutant::OvertakesCommitted, "which had committed"),
+        (Mutant::PassesByEarlierCheck, "which had committed"),
         (Mutant::ReturnsWhileOpen, "times"),
         (Mutant::ReturnsStored, "times"),
         (Mutant::ReturnsBeforeInsert, "times"),

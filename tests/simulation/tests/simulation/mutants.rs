@@ -201,6 +201,8 @@ const OF_OTHERS: &[&str] = &[
     "replays-outdated-report",
     "replays-behind-backlog",
     "replays-past-uncommitted",
+    "overtakes-committed",
+    "passes-by-earlier-check",
     "overtakes-batch",
     "drains-as-anyone",
     "redirects-outbox",

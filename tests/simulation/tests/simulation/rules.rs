@@ -337,6 +337,24 @@ const RULES: &[(&str, &str, &[&str])] = &[
             "crates/drivers/tests/drivers/service.rs::p202_a_service_without_commit_many_gets_single_commits_and_no_hold",
         ],
     ),
+    ("P210", "an order is paid before it is created", &["overtakes-committed"]),
+    (
+        "P212",
+        "the application commits and sends during the check, and that send comes first",
+        &["passes-by-earlier-check"],
+    ),
+    (
+        "P213",
+        "a client that is told `Unknown` sends again, and that send comes first",
+        &[
+            "crates/state-machine/tests/machine/later_sends.rs::p213_a_session_waits_for_its_own_join_only_after_an_uncertain_report",
+        ],
+    ),
+    (
+        "P214",
+        "an acknowledged message is nowhere to be seen",
+        &["crates/state-machine/tests/machine/later_sends.rs::p214_a_waiting_send_is_counted_reported_and_kept"],
+    ),
     (
         "P122",
         "a daily limit dead-letters the whole queue",
