@@ -360,12 +360,12 @@ fn write_losses(page: &mut Page, resources: &[ResourceView]) {
 
 fn write_foreign(page: &mut Page, branches: &[ForeignBranch]) {
     let oldest = branches.iter().map(|branch| branch.age.as_secs()).max().unwrap_or(0);
-    let what = "Prepared branches that wait for another coordinator's decision";
+    let what = "Branches that wait for another coordinator's decision, or for its databases";
     page.single(MetricKind::Gauge, "handfast_branches_in_doubt", what, branches.len() as u64);
     page.single(
         MetricKind::Gauge,
         "handfast_branches_in_doubt_oldest_seconds",
-        "Age of the oldest such prepared branch",
+        "Age of the oldest such branch",
         oldest,
     );
 }

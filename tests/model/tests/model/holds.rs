@@ -8,7 +8,7 @@ use crate::exploration::{explore, walk};
 #[test]
 fn p200_messages_follow_their_rows_and_keep_the_order_of_the_decisions() {
     let states = explore(Holds { mutant: None }, "holds", Holds::has_ended);
-    assert_eq!(states, 0, "if the model has changed, update this number");
+    assert_eq!(states, 5120, "if the model has changed, update this number");
 }
 
 #[test]
