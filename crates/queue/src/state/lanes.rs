@@ -178,9 +178,14 @@ impl PendingSends {
             self.unfinished.extend(lanes);
         }
         self.by_xid.extend(pending.xid.clone().map(|xid| (xid, number)));
-        let lanes = if self.waiting.is_empty() { Vec::new() } else { pending.lanes.clone() };
+        let is_waiting = matches!(pending.phase, PendingPhase::Waiting { .. });
+        let has_later = !self.waiting.is_empty() && self.all.last_key_value().is_some_and(|(last, _)| *last > number);
+        let lanes = if has_later { pending.lanes.clone() } else { Vec::new() };
         self.all.insert(number, pending);
-        self.find_ready(&lanes);
+        if is_waiting {
+            self.update_ready(number);
+        }
+        self.update_ready_behind(number, &lanes);
     }
 
     pub(super) fn take_branch(&mut self, overlay: &mut Overlay<'_>, xid: &Xid) -> Option<(u64, Pending)> {
@@ -202,23 +207,40 @@ impl PendingSends {
             }
         }
         pending.lanes.iter().for_each(|lane| _ = index.remove(&(*lane, number)));
-        self.find_ready(&pending.lanes);
+        self.update_ready_behind(number, &pending.lanes);
         pending
     }
 
-    /// Only the first waiting sends of a lane can be ready. The second ones may have been the first until now.
-    fn find_ready(&mut self, lanes: &[Lane]) {
+    /// Ends the waits for a branch that has rolled back, or whose commit is released. Its own sends may wait on.
+    pub(super) fn end_branch(&mut self, overlay: &mut Overlay<'_>, xid: &Xid) {
+        let Some(number) = self.by_xid.remove(xid) else { return };
+        let pending = self.all.get_mut(&number).expect("both maps have the same branches");
+        if matches!(pending.phase, PendingPhase::Waiting { .. }) {
+            pending.xid = None;
+            records::put(overlay, &Key::Pending(number), codec::encode_pending(pending));
+            self.update_ready(number);
+        } else {
+            self.take(overlay, number);
+        }
+    }
+
+    /// Only the first waiting sends of a lane can be ready, so a change at `number` concerns only those that follow it.
+    fn update_ready_behind(&mut self, number: u64, lanes: &[Lane]) {
         if self.waiting.is_empty() {
             return;
         }
-        let fronts = lanes.iter().flat_map(|lane| numbers_in(&self.waiting, *lane, 0..u64::MAX).take(2));
-        for number in fronts.collect::<BTreeSet<u64>>() {
-            let Pending { sender, lanes, xid, .. } = &self.all[&number];
-            if xid.is_some() || self.must_wait(number, *sender, lanes) {
-                self.ready.remove(&number);
-            } else {
-                self.ready.insert(number);
-            }
+        for lane in lanes {
+            let next = numbers_in(&self.waiting, *lane, number + 1..u64::MAX).next();
+            next.into_iter().for_each(|next| self.update_ready(next));
+        }
+    }
+
+    fn update_ready(&mut self, number: u64) {
+        let Pending { sender, lanes, xid, .. } = &self.all[&number];
+        if xid.is_some() || self.must_wait(number, *sender, lanes) {
+            self.ready.remove(&number);
+        } else {
+            self.ready.insert(number);
         }
     }
 }

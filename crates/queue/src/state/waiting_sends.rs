@@ -147,15 +147,6 @@ impl State {
         loads.iter().collect()
     }
 
-    /// Ends the waits for a branch that has rolled back, or whose commit is released. Its own sends may wait on.
-    pub(super) fn end_pending(&mut self, overlay: &mut Overlay<'_>, xid: &Xid) {
-        if let Some((number, pending)) = self.pending.take_branch(overlay, xid)
-            && matches!(pending.phase, PendingPhase::Waiting { .. })
-        {
-            self.pending.put(overlay, number, Pending { xid: None, ..pending });
-        }
-    }
-
     /// Places sends whose wait has ended, in order, until the command has written enough. The leader proposes a
     /// [`PendingCommand::Pass`] for the rest.
     pub(super) fn place_ready(&mut self, overlay: &mut Overlay<'_>, now: Timestamp) -> Result<(), StoreError> {

@@ -243,7 +243,7 @@ impl State {
             return Ok(Err(Refused::UnknownXid { xid: xid.clone() }));
         };
         let work = self.take_branch_record(overlay, xid)?;
-        self.end_pending(overlay, xid);
+        self.pending.end_branch(overlay, xid);
         if is(Mutant::RemembersRollbacks) {
             self.deduplicate(overlay, now, &mut work.sends.clone())?;
         }
@@ -262,7 +262,7 @@ impl State {
     ) -> Result<Done, StoreError> {
         self.release_keys(overlay, xid)?;
         if self.branches.get(xid).is_none() {
-            self.end_pending(overlay, xid);
+            self.pending.end_branch(overlay, xid);
         }
         let keys = self.branches.release(overlay, xid);
         Ok(Done::Released(self.finish_pending_purges(overlay, now, keys)?))
