@@ -107,7 +107,7 @@ impl Manager {
             }
             return Ok(true);
         }
-        search.is_awaiting = next.is_some() && self.awaits_held_key(cx, search, end)?;
+        search.is_awaiting = self.awaits_held_key(cx, search, end)?;
         Ok(search.is_awaiting)
     }
 
@@ -166,6 +166,7 @@ impl Manager {
         let until = waits.values().map(|(_, until)| *until).filter(|until| *until > cx.now).min();
         let is_awaiting = if search.held_keys == HeldKeys::Stop { !waits.is_empty() } else { until.is_some() };
         search.wake = earlier(search.wake, until);
+        search.awaits_key |= until.is_some();
         self.ready.edit(queue, |window| window.key_waits = waits);
         Ok(is_awaiting)
     }

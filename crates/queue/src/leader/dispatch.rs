@@ -36,6 +36,8 @@ pub(super) struct Search {
     pub held_keys: HeldKeys,
     /// Whether the search has stopped at such a message, for which the receive now waits.
     pub is_awaiting: bool,
+    /// Whether a receive waits for a held key, until `wake` at the latest (Q74).
+    pub awaits_key: bool,
     /// When the queue must be served again, because such a wait ends.
     pub wake: Option<Timestamp>,
     /// Expired messages, locked for the command that removes them.
@@ -56,6 +58,7 @@ impl Search {
             in_order: false,
             held_keys: HeldKeys::Pass,
             is_awaiting: false,
+            awaits_key: false,
             wake: None,
             expired,
             deferred,
@@ -80,7 +83,7 @@ impl Manager {
             self.set_wake(cx.now, queue, Some(until));
             return Ok(());
         }
-        let (mut unfinished, mut wake_at_once, mut wake) = (false, false, None);
+        let (mut unfinished, mut awaits_key, mut wake_at_once, mut wake) = (false, false, false, None);
         if self.waiting.count(queue) > 0 && cx.state.is_replaying(queue) {
             wake = earlier(self.serve_replay(cx, queue)?, self.pacing.waits_until(cx, queue));
             self.ready.edit(queue, |_| ());
@@ -92,7 +95,7 @@ impl Manager {
             // Receives with a selector go first, because they have less choice.
             wake = self.serve_selecting(cx, queue)?;
             self.serve_waiters(cx, &mut search)?;
-            (unfinished, wake) = (search.unfinished, earlier(wake, search.wake));
+            (unfinished, awaits_key, wake) = (search.unfinished, search.awaits_key, earlier(wake, search.wake));
             // If messages are being removed, the result of that command resumes the search, so no timer is needed.
             wake_at_once = unfinished && search.expired.is_empty() && search.deferred.is_empty();
             self.end_search(cx, search);
@@ -110,7 +113,7 @@ impl Manager {
                 wake = earlier(wake, Some(until));
             }
         }
-        self.ready.touch(queue, |window| window.unfinished = unfinished);
+        self.ready.touch(queue, |window| (window.unfinished, window.awaits_key) = (unfinished, awaits_key));
         self.set_wake(cx.now, queue, wake_at_once.then_some(cx.now).or(wake));
         Ok(())
     }

@@ -11,7 +11,6 @@ use super::limits::{OVERDUE_RETRY, RECEIVE_BYTES, TRANSACTION_BYTES_MAX, WAITING
 use super::queues::receivable;
 use super::timers::Timer;
 use super::waiting::{WaitId, Waiter};
-use super::window::Window;
 use super::{Manager, RequestRefused, Response};
 use crate::{KeyHash, QueueId};
 
@@ -105,12 +104,11 @@ impl Manager {
     /// Until the search finishes, it is unknown whether the queue has a message for the receive. A backoff postpones the
     /// search (Q35), and so do the steps after an upgrade (Q71) and the wait for a held key (Q74).
     fn is_searching_for(&self, cx: &StepContext<'_>, waiter: &Waiter) -> bool {
-        let awaits_key = |window: &Window| window.key_waits.values().any(|(_, until)| *until > cx.now);
         match &waiter.selector {
             _ if self.failing.backoff(waiter.queue).is_some() || cx.state.is_indexing(waiter.queue) => true,
             _ if self.replaying.contains(&waiter.queue) => false,
             Some(selector) => self.cursors.get(waiter.queue, selector).is_some_and(|cursor| cursor.is_searching),
-            None => self.ready.get(waiter.queue).is_some_and(|window| window.unfinished || awaits_key(window)),
+            None => self.ready.get(waiter.queue).is_some_and(|window| window.unfinished || window.awaits_key),
         }
     }
 
@@ -208,7 +206,7 @@ impl Manager {
 
     pub(super) fn time_out_receive(&mut self, cx: &mut StepContext<'_>, id: WaitId) -> Result<(), StoreError> {
         let queue = self.waiting.get(id).map(|waiter| waiter.queue);
-        let awaits_key = |queue| self.ready.get(queue).is_some_and(|window| !window.key_waits.is_empty());
+        let awaits_key = |queue| self.ready.get(queue).is_some_and(|window| window.awaits_key);
         // The receive gets one search after such a wait, and ends before the next one can begin.
         if let Some(queue) = queue.filter(|queue| self.failing.backoff(*queue).is_some() || awaits_key(*queue)) {
             self.serve(cx, queue)?;

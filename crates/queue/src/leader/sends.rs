@@ -397,7 +397,7 @@ impl Manager {
             message.properties.check()?;
             message.order_key.as_ref().map_or(Ok(()), check_order_key)?;
             let deliver_at = message.deliver.and_then(|deliver| deliver.future_time(cx.now, self.date_offset));
-            if deliver_at.is_some_and(|at| at > cx.now.after(DELAY_MAX)) {
+            if deliver_at.is_some_and(|at| at > cx.now.after(DELAY_MAX)) && !message.is_rejected() {
                 return Err(RequestRefused::TooLate);
             }
             if matches!(message.deliver, Some(Deliver::At(_)))

@@ -47,6 +47,8 @@ pub(super) struct Window {
     pub wake: Option<Timestamp>,
     /// The held keys that a lone consumer waits for, each with its next message and the end of the wait (Q74).
     pub key_waits: BTreeMap<KeyHash, (MessageKey, Timestamp)>,
+    /// Whether the last search ended at one of these keys.
+    pub awaits_key: bool,
 }
 
 impl Window {
@@ -63,6 +65,7 @@ impl Window {
             unfinished: false,
             wake: None,
             key_waits: BTreeMap::new(),
+            awaits_key: false,
         }
     }
 

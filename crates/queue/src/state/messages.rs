@@ -204,8 +204,8 @@ impl State {
         self.place_at(overlay, (to, entry), &message)
     }
 
-    /// Moves a message without its failures. A dead letter that returns to its queue goes to the front, or waits until
-    /// it is due (Q72). Below level 33, only a topic's copy waits.
+    /// Moves a message without its failures. A dead letter waits until it is due, and one that returns to its queue
+    /// goes to the front (Q72). Below level 33, only a topic's copy that returns waits.
     pub(super) fn shift_as_new(
         &mut self,
         overlay: &mut Overlay<'_>,
@@ -215,9 +215,12 @@ impl State {
         queue: QueueId,
     ) -> Result<MessageKey, StoreError> {
         self.note_replayed(overlay, (from.queue, queue), &mut message)?;
-        let waits = self.level >= ORDER_LEVEL || self.level >= SELECTORS_LEVEL && message.topics_passed() > 0;
         let returns = message.dead_letter.as_ref().is_some_and(|it| self.queues.named(&it.queue) == Some(queue));
-        let due = message.deliver_at().filter(|at| *at > now && waits && returns);
+        let waits = match self.level >= ORDER_LEVEL {
+            true => message.dead_letter.is_some(),
+            false => returns && self.level >= SELECTORS_LEVEL && message.topics_passed() > 0,
+        };
+        let due = message.deliver_at().filter(|at| *at > now && waits);
         let stored_in = if due.is_some() { self.queue_until_due(overlay, now, queue, &message) } else { queue };
         self.promoted.has_retries |= stored_in != queue;
         let (entry, arrived_at) = match returns && self.has_front(stored_in) {
@@ -228,7 +231,9 @@ impl State {
         };
         self.shift_to(overlay, from, message, (stored_in, entry), |message| {
             message.reset_as_new(arrived_at);
-            message.more.iter_mut().for_each(|more| more.deliver_at = due);
+            if due.is_some() {
+                message.more.get_or_insert_default().deliver_at = due;
+            }
         })
     }
 

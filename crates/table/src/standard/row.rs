@@ -118,11 +118,8 @@ impl Row {
 }
 
 impl Outgoing {
-    /// Makes it a dead letter, which has no time of its own.
-    pub fn rejected(mut self, why: &str) -> Outgoing {
-        if let Some(at) = self.send_at.take() {
-            self.message = self.message.header("outbox-send_at", at.0.to_string());
-        }
+    /// Makes it a dead letter.
+    pub fn rejected(self, why: &str) -> Outgoing {
         Outgoing { fault: Some(why.to_owned()), ..self }
     }
 
