@@ -213,7 +213,7 @@ pub(crate) const WORKER_PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// So many outages in a row end a worker that runs until its queues are empty.
 pub(crate) const OUTAGES_UNTIL_EMPTY_MAX: u32 = 5;
-/// So does a delayed message after this time without a success. After 5 seconds, other messages can pass (Q34).
+/// So does a delayed message after this time without a success.
 pub(crate) const DELAYED_UNTIL_EMPTY_MAX: Duration = Duration::from_secs(15);
 /// So does a message that waits behind a failed one for this time. It outlasts the time for which a message without a
 /// key holds up its queue under the default limits.

@@ -7,7 +7,7 @@ const (
 	pauseMax = 5 * time.Second
 	// failuresMax is how many failures in a row that count nothing end RunUntilEmpty.
 	failuresMax = 5
-	// delayedForMax without a success lets a delayed message end it. After 5 seconds, other messages can pass (Q34).
+	// delayedForMax without a success lets a delayed message end it.
 	delayedForMax = 15 * time.Second
 )
 

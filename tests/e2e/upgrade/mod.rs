@@ -173,6 +173,22 @@ fn keys_subscriptions_and_deduplication_still_work() {
     }
 }
 
+#[test]
+fn the_backlog_of_a_default_queue_is_delivered_in_the_order_of_its_keys() {
+    let has_backlog = |server: &Server| server.run_line("queue list").ok().contains("stored-default");
+    let mut tested = 0;
+    for server in upgraded(Duration::ZERO).filter(has_backlog) {
+        for part in PARTS {
+            server.run_line(&format!("send {part}-default closing --key a --priority 7")).ok();
+            let receive = |_| server.run_line(&format!("receive {part}-default --wait 30s")).ok().trim().to_owned();
+            let expected = ["urgent", "other", "deposit", "withdrawal", "statement", "closing", "plain"];
+            assert_eq!(expected.map(receive), expected);
+        }
+        tested += 1;
+    }
+    assert!(tested > 1);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn branches_and_producers_continue() {
     let hex = |text: &str| text.bytes().map(|byte| format!("{byte:02x}")).collect::<String>();

@@ -41,7 +41,7 @@ queues.defined = { max-attempts = 3, quota = "1GiB", permissions.clerks = ["Writ
 TRIGGER = """
 queue = "payments"
 database = { resource = "bank", statements = ["create table payment (id int)"] }
-send = { queue = "receipts" }
+send = { queue = "receipts", key = ":account" }
 """
 
 # The commands whose output the tests compare, besides those for each queue.
@@ -247,7 +247,7 @@ def write_attachment(hq):
 
 
 def write_decision(hq):
-    """Leaves a commit that PostgreSQL has not acknowledged, with its held send and key (C2, F3, 27, 35)."""
+    """Leaves a commit that PostgreSQL has not acknowledged, with its held send and key (C2, F3, 27, 35, 48, 49)."""
     # PostgreSQL refuses to run as root.
     postgres = f"unshare --map-user=1 --map-group=1 {max(Path('/usr/lib/postgresql').glob('*/bin'))}"
     shell(f"{postgres}/initdb --no-sync --auth trust --username app postgres")
@@ -255,8 +255,8 @@ def write_decision(hq):
     hq.run(f"""
         resource add bank --postgres {POSTGRES} --two-phase
         queue create payments --order key
-        queue create receipts
-        send payments {{}} --key account
+        queue create receipts --order key
+        send payments '{{"account":"account"}}' --key account
     """)
     hq.kill()
     hq.start(HANDFAST_CRASH_AT="applied/decide")
@@ -266,7 +266,7 @@ def write_decision(hq):
     trigger.kill()
     shell(f"{postgres}/pg_ctl -D postgres stop")
     hq.start()
-    hq.run("send payments next --key account")
+    hq.run("send payments next --key account\nsend receipts later --key account")
 
 
 def write_part(hq, hf, part):
@@ -291,6 +291,13 @@ def write_part(hq, hf, part):
         send {part}-strict second
         send {part}-keyed first --key a
         send {part}-keyed second --key a
+        queue create {part}-default
+        send {part}-default deposit --key a --priority 1
+        send {part}-default plain --priority 1
+        send {part}-default withdrawal --key a --priority 7
+        send {part}-default urgent --priority 6
+        send {part}-default statement --key a
+        send {part}-default other --key b --priority 5
         queue create {part}-prices --topic
         queue create {part}-emea
         queue create {part}-all

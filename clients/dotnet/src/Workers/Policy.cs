@@ -39,7 +39,7 @@ internal static class Policy
     /// <summary>So many failures in a row end a run that is meant to empty the queues.</summary>
     private const int FailuresMax = 5;
 
-    /// <summary>So does a delayed message after this time without a success. Others pass it after 5 s (Q34).</summary>
+    /// <summary>So does a delayed message after this time without a success.</summary>
     private const long DelayedForMaxMs = 15_000;
 
     private const int Growth = 4;

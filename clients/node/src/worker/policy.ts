@@ -16,7 +16,7 @@ export const RECEIVE: Action = { kind: "receive", pause: 0, failures: 0 };
 export const [PAUSE_MIN, PAUSE_MAX] = [100, 5_000];
 /** So many failures in a row end a run with `untilEmpty`, and one whose adapter seems blocked. */
 export const FAILURES_MAX = 5;
-/** A delayed message ends it after this time without a success. After 5 seconds, other messages can pass (Q34). */
+/** A delayed message ends it after this time without a success. */
 const DELAYED_FOR_MAX = 15_000;
 
 /** `isOtherMessage`: the server has let another message pass the one that failed last. */

@@ -9,7 +9,7 @@ from typing import Literal, NamedTuple
 PAUSE_MIN, PAUSE_MAX = 0.1, 5.0
 # With `until_empty`, so many of these failures in a row end the worker.
 FAILURES_MAX = 5
-# So does a delayed message after this time without a success. After 5 seconds, other messages can pass (Q34).
+# So does a delayed message after this time without a success.
 DELAYED_FOR_MAX = 15.0
 
 # A group keeps all of its row locks, so it is sized for this time, and starts no call after a multiple of it.
