@@ -172,7 +172,7 @@ impl Manager {
     }
 
     /// The first message of a key that no transaction has received.
-    fn next_unlocked(&self, cx: &StepContext<'_>, key: QueueKey) -> Result<Option<MessageKey>, StoreError> {
+    pub(super) fn next_unlocked(&self, cx: &StepContext<'_>, key: QueueKey) -> Result<Option<MessageKey>, StoreError> {
         let mut next = cx.state.key_front(cx.store, key)?.map(|front| front.first);
         while let Some(turn) = next.filter(|turn| self.holder(cx, &turn.place_in(key.queue)).is_some()) {
             next = cx.state.next_of_key(cx.store, key, turn)?;

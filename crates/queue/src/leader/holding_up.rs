@@ -18,7 +18,9 @@ use super::limits::{
 };
 use super::locks::Owner;
 use super::purge::full_range;
+use super::retries::Finding;
 use super::returned::History;
+use super::senders::shown;
 use crate::{Blame, Command, MessageKey, QueueId};
 
 /// The messages without a key that a receive in order has waited for or retried: since when, and with which selector.
@@ -151,6 +153,31 @@ impl Manager {
             };
             if let Some(since) = next_since.map(|next| next.max(since)).filter(has_lasted) {
                 return Ok(Some((message.id, key, since)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Finds a key whose next message has long waited for a prepared transaction, or for the databases of a committed one.
+    pub(super) fn find_held_key(
+        &mut self,
+        cx: &StepContext<'_>,
+        queue: QueueId,
+    ) -> Result<Option<Finding>, StoreError> {
+        self.holding_since.retain(|xid, _| cx.state.awaits_release(xid));
+        for key in cx.state.held_keys_of(queue).take(RETRIES_EXAMINED_MAX) {
+            let xid = cx.state.key_holder(&key).expect("the key is held");
+            let held_since = match cx.state.branch(xid) {
+                Some(branch) => branch.prepared_at,
+                None => *self.holding_since.entry(xid.clone()).or_insert(cx.now),
+            };
+            if cx.now.since(held_since) >= STALLED_AFTER
+                && let Some(place) = self.next_unlocked(cx, key)?
+                && let Some(since) = cx.state.message(cx.store, &place)?.map(|next| next.arrived_at.max(held_since))
+                && cx.now.since(since) >= STALLED_AFTER
+            {
+                let error = format!("messages wait for a key that transaction {} holds", shown(xid));
+                return Ok(Some(Finding { message: None, error, since }));
             }
         }
         Ok(None)

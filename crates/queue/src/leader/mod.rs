@@ -202,6 +202,8 @@ pub struct Manager {
     returned: Returned,
     passed: Passed,
     awaited: Awaited,
+    /// When a search for stalls first found each committed branch that holds keys for its databases (Q27).
+    holding_since: BTreeMap<Xid, Timestamp>,
     schema_waits: SchemaWaits,
     failures: Failures,
     /// Prepared branches whose commit has been proposed, though perhaps not yet applied (P23).
@@ -277,6 +279,7 @@ impl Manager {
             returned: Returned::default(),
             passed: Passed::default(),
             awaited: Awaited::default(),
+            holding_since: BTreeMap::new(),
             schema_waits: SchemaWaits::default(),
             failures: Failures::default(),
             committing: Vec::new(),

@@ -101,7 +101,7 @@ impl Manager {
             let Some(streak) = streak.filter(|it| cx.now.since(it.last_at) < FAILURES_REPORTED_FOR) else {
                 return Ok(self.find_holding_up(cx, queue)?.map(|(id, key, since)| {
                     let cause = match cx.state.holder(&key) {
-                        Some(xid) => format!("its transaction {xid} is in doubt"),
+                        Some(xid) => format!("its transaction {} is in doubt", super::senders::shown(xid)),
                         None if self.returned.of(&key).postponements > 0 => POSTPONED.to_owned(),
                         None => "it has not been processed again".to_owned(),
                     };

@@ -62,12 +62,16 @@ pub(super) fn validate_waiting(cx: &StepContext<'_>, queue: QueueId) -> Result<(
     Ok(())
 }
 
+/// The name of a branch's transaction in `handfast transaction list`.
+pub(super) fn shown(xid: &Xid) -> String {
+    GlobalId::try_from(xid).map_or_else(|_| xid.to_string(), |id| id.to_string())
+}
+
 pub(super) fn find_long_wait(cx: &StepContext<'_>, queue: QueueId) -> Option<Finding> {
     let pending = cx.state.pending();
     let (number, since) =
         pending.waiting_in(queue).next().filter(|(_, since)| cx.now.since(*since) >= STALLED_AFTER)?;
-    let xid = pending.cause_of(number)?;
-    let transaction = GlobalId::try_from(xid).map_or_else(|_| xid.to_string(), |id| id.to_string());
+    let transaction = shown(pending.cause_of(number)?);
     let error = format!(
         "sent messages ({}) are held until transaction {transaction} has ended, because it has sent earlier ones of \
          their client or key; see: handfast transaction list",

@@ -61,7 +61,8 @@ impl Manager {
         }
         let mut stalls = Vec::new();
         let waiting = cx.state.pending().waiting().iter().map(|(queue, _)| queue);
-        for queue in self.stalls.keys().copied().chain(self.failing.queues()).chain(waiting).collect::<BTreeSet<_>>() {
+        let held = cx.state.held_keys().map(|key| key.queue).chain(waiting);
+        for queue in self.stalls.keys().copied().chain(self.failing.queues()).chain(held).collect::<BTreeSet<_>>() {
             stalls.extend(self.ongoing_stall(cx, queue)?);
         }
         stalls.truncate(STALLS_MAX);
@@ -166,13 +167,13 @@ impl Manager {
             reported => reported.map(|stall| stall.report.checkpoint).unwrap_or_default(),
         };
         let Some(record) = cx.state.queue(queue).filter(|record| record.deleting.is_none()) else { return Ok(None) };
-        Ok(self.find_stall(cx, queue)?.or_else(|| find_long_wait(cx, queue)).map(
-            |Finding { message, error, since }| {
-                let report =
-                    StallReport { queue: record.name.clone(), error, messages: Vec::from_iter(message), checkpoint };
-                Stall { report, since, reported_at: cx.now }
-            },
-        ))
+        let held_key = self.find_held_key(cx, queue)?;
+        let finding = self.find_stall(cx, queue)?.or(held_key).or_else(|| find_long_wait(cx, queue));
+        Ok(finding.map(|Finding { message, error, since }| {
+            let messages = Vec::from_iter(message);
+            let report = StallReport { queue: record.name.clone(), error, messages, checkpoint };
+            Stall { report, since, reported_at: cx.now }
+        }))
     }
 
     /// The consumer's report without the messages that have left the queue.

@@ -127,6 +127,7 @@ impl State {
         }
         let queue = self.queue(subscriber).expect("the caller has looked it up").name.clone();
         let reason = DeadLetterReason::AccessDenied;
+        self.reserve_position(subscriber, &mut copy);
         copy.group_by(self.grouping(), WITHHELD);
         copy.dead_letter = Some(DeadLetter { queue, reason, error: WITHHELD.to_owned(), dead_at: copy.arrived_at });
         self.queues.tally(QueueId::DEAD_LETTER).move_to_dead_letters(reason);

@@ -127,6 +127,10 @@ impl State {
         prepared.by_key.get(key).or_else(|| committed.by_key.get(key))?.first()
     }
 
+    pub fn held_keys(&self) -> impl Iterator<Item = &QueueKey> {
+        self.held_keys.prepared.by_key.keys().chain(self.held_keys.committed.by_key.keys())
+    }
+
     pub fn held_keys_of(&self, queue: QueueId) -> impl Iterator<Item = QueueKey> {
         let HeldKeys { prepared, committed } = &self.held_keys;
         let all = [prepared, committed].into_iter();

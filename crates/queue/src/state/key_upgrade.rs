@@ -75,6 +75,7 @@ impl State {
         mut message: StoredMessage,
     ) -> Result<(), StoreError> {
         let Some(hash) = message.key_hash_in(place.queue, Order::Queue) else { return Ok(()) };
+        self.queues.change(place.queue).list_new_messages(place.priority_level);
         let turn = Turn::new(rank, place);
         if message.turn_at(place) != turn {
             message.more.get_or_insert_default().rank = Some(rank);

@@ -61,6 +61,12 @@ pub struct KeyFront {
 }
 
 impl QueueEntry {
+    /// Notes that a priority level has a message with a key, so that later ones without a key are listed (Q70).
+    pub(super) fn list_new_messages(&mut self, priority_level: u8) {
+        let at = usize::from(priority_level);
+        self.marks.get_or_insert_default().listed_from[at].get_or_insert(self.record.next_sequence[at]);
+    }
+
     /// The sequence from which the messages without a key are listed. `level` is the feature level.
     fn listed_from(&self, level: u16, priority_level: u8) -> Option<u64> {
         if level < ORDER_LEVEL {

@@ -13,7 +13,7 @@ use crate::{KeyHash, MessageKey, OldPosition, QueueId, StoredMessage};
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Entry {
     End,
-    /// A dead letter from below level 33, or one that was never in the queue, has no position of its own.
+    /// A dead letter from below level 33 has no position of its own.
     Front(Option<OldPosition>),
 }
 
@@ -33,6 +33,18 @@ impl State {
         if letters > 0 {
             let record = &mut self.queues.change(queue).record;
             (record.head, record.next_sequence) = ([letters; 8], [letters; 8]);
+        }
+    }
+
+    /// Gives a message that becomes a dead letter on arrival the position that it would have had in the queue.
+    pub(super) fn reserve_position(&mut self, queue: QueueId, letter: &mut StoredMessage) {
+        if self.has_front(queue) {
+            let is_strict = self.order_of(queue) == Order::Strict;
+            let priority = if is_strict { Priority::default() } else { letter.properties.priority };
+            let entry = self.queues.arrive(queue, 0);
+            let (rank, place) = (entry.next_rank(), entry.append(MessageKey::priority_level_of(priority)));
+            self.queues.leave(&place, 0);
+            letter.more.get_or_insert_default().left = Some(Box::new(OldPosition { place, rank }));
         }
     }
 
@@ -57,16 +69,19 @@ impl State {
             && !is(Mutant::ReturnsLetterLast)
         {
             let (place, rank) = self.assign_front(overlay, (queue, priority_level), left, message.size())?;
-            self.promoted.reordered.extend(hash.map(|_| queue));
+            self.promoted.reordered.insert(queue);
+            if hash.is_some() {
+                self.queues.change(queue).list_new_messages(priority_level);
+            }
             return Ok((place, hash.map(|hash| (hash, rank))));
         }
         let lists = hash.is_some() && self.has_front(queue);
         let entry = self.queues.arrive(queue, message.size());
         let Some(hash) = hash else { return Ok((entry.append(priority_level), None)) };
-        let (rank, place) = (entry.next_rank(), entry.append(priority_level));
         if lists {
-            entry.marks.get_or_insert_default().listed_from[usize::from(priority_level)].get_or_insert(place.sequence);
+            entry.list_new_messages(priority_level);
         }
+        let (rank, place) = (entry.next_rank(), entry.append(priority_level));
         let has_ranks = self.level >= ORDER_LEVEL && !is(Mutant::RanksByPriority);
         Ok((place, Some((hash, if has_ranks { rank } else { place.sequence }))))
     }

@@ -65,6 +65,7 @@ impl State {
         // The queue's own dead-letter queue gets no message that lacks the protection which the queue requires.
         let admitted = origin.filter(|_| reason == DeadLetterReason::Rejected);
         let to = admitted.and_then(|origin| self.dead_letter_target(origin, &mut message));
+        origin.into_iter().for_each(|origin| self.reserve_position(origin, &mut message));
         message.group_by(self.grouping(), &error);
         message.dead_letter = Some(DeadLetter { queue, reason, error, dead_at: now });
         self.queues.tally(origin.unwrap_or(QueueId::DEAD_LETTER)).move_to_dead_letters(reason);

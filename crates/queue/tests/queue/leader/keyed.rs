@@ -315,6 +315,10 @@ impl Oracle {
         if self.world.in_flight() > 0 || self.world.manager.next_tick().is_some_and(|at| at <= self.world.now) {
             return;
         }
+        // Behind an expired message that a branch holds, the leader looks for the ends of delays only once a second.
+        if self.messages().iter().any(|(_, message)| message.expires_at().is_some_and(|at| at <= self.world.now)) {
+            return;
+        }
         let mut in_order = BTreeSet::new();
         for (xid, choice) in self.waiting.values().filter(|(xid, choice)| !self.available(xid, *choice).is_empty()) {
             let may_wait = self.world.state.order_of(self.queue) == Order::Queue && !matches!(choice, Choice::Key(_));
