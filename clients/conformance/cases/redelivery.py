@@ -75,8 +75,7 @@ def test_a_message_that_alone_meets_an_outage_lets_the_others_pass_and_is_dead_l
     hf: Handle, queues: Queues, conflict: Conflict
 ) -> None:
     dead = queues()
-    # With these delays, the five seconds in which the database may be restarting take only a few tries.
-    queue = queues(max_abandoned=2, dead_letter=dead, retry="1s", order="key")
+    queue = queues(max_abandoned=2, dead_letter=dead, order="key")
     queue.put("unlucky", *["good"] * 20)
     failures = 0
     for _ in range(20):
