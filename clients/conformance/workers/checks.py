@@ -293,5 +293,7 @@ def goes_on(job: Job) -> None:
     job.coordinator.run("resource", "repair", job.database.name)
     job.put("second")
     job.work("second").end("return")
-    job.assert_committed("second", left=1)
-    assert job.queue.show()["in_doubt"] == 1
+    eventually(lambda: job.queue.show()["messages"] == 1)
+    assert job.database.bodies() == [job.body("second")]
+    # The second send is held behind the first, which may have committed.
+    assert (job.queue.show()["in_doubt"], job.sent.show()["in_doubt"] > 0) == (1, True)

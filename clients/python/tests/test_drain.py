@@ -256,7 +256,7 @@ def test_a_running_worker_drains_in_its_own_loop_and_goes_on(
         hf.send_many("orders", ["during"] * 20)
         handfast_server.drain(worker)
         assert [loops.get_nowait() for _ in range(20)] == [loop] * 20
-        hf.send("orders", "bad")
+        hf.send("orders", "bad", key="holds up no other")
         with pytest.raises(KeyError):
             handfast_server.drain(worker)
         hf.send("orders", "after")

@@ -12,7 +12,6 @@ import jakarta.jms.DeliveryMode;
 import jakarta.jms.Destination;
 import jakarta.jms.IllegalStateException;
 import jakarta.jms.InvalidDestinationException;
-import jakarta.jms.InvalidSelectorException;
 import jakarta.jms.JMSException;
 import jakarta.jms.Message;
 import jakarta.jms.MessageConsumer;
@@ -189,7 +188,7 @@ class SessionTest extends ServerFixture {
         MessageConsumer consumer = session.createConsumer(replies, "JMSCorrelationID = '" + longId + "2'");
         assertDelivery(longId + "2", 1, consumer.receive(WAIT));
         assertNull(consumer.receiveNoWait());
-        assertThrows(InvalidSelectorException.class, () -> session.createConsumer(replies, "color = 'red'"));
+        assertDelivery("x", 1, session.createConsumer(replies, "color IS NULL").receive(WAIT));
     }
 
     @Test
