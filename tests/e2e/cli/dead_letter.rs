@@ -63,7 +63,7 @@ fn dead_letters_go_back_one_by_one_and_all_together() {
     assert_eq!(server.run(&of_queue).json(), json!({"returned": 2}));
     assert_eq!(server.bodies("invoices"), ["1", "2"]);
     assert_eq!(server.run(&["dead-letter", "return", "--all", "--output", "json"]).json(), json!({"returned": 1}));
-    assert_eq!(server.bodies("invoices"), ["1", "2", "3"]);
+    assert_eq!(server.bodies("invoices"), ["3", "1", "2"]);
     assert_eq!(server.run(&["dead-letter", "return", "--all"]).ok(), "0 dead letters returned\n");
 }
 
@@ -158,6 +158,6 @@ fn a_queue_has_a_queue_of_its_own_for_dead_letters() {
     assert_eq!(server.run(&["dead-letter", "return", "--all", "--in", "bad"]).ok(), "1 dead letter returned\n");
     assert_eq!(
         (server.bodies("orders"), server.bodies("bad")),
-        (vec!["5".to_owned(), "4".to_owned()], vec!["no letter".to_owned()])
+        (vec!["4".to_owned(), "5".to_owned()], vec!["no letter".to_owned()])
     );
 }

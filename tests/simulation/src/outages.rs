@@ -369,7 +369,8 @@ pub fn late_migration(order: Order, seed: u64) -> Result<(), Violation> {
 
 /// The first message times out four times. The consumer asks for the next one before the timeout is in the log.
 pub fn retries_in_order(seed: u64) -> Result<(), Violation> {
-    let mut world = World::new(Order::Receives, &[("retry", ["10s", "2m"][seed as usize % 2])], MESSAGES);
+    let settings = [("retry", ["10s", "2m"][seed as usize % 2]), ("max-abandoned", "5")];
+    let mut world = World::new(Order::Receives, &settings, MESSAGES);
     let mut timeouts = 0;
     while world.waiting() > 0 && world.now < Timestamp(1_000_000) {
         match world.receive() {

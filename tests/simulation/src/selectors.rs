@@ -80,8 +80,13 @@ impl World {
 
     fn receive(&mut self, label: Option<&str>, max: usize) -> Result<(), Violation> {
         let in_order = self.random.coin();
-        let unlocked = self.unlocked(label).into_iter().take_while(|(_, is_delayed)| !(in_order && *is_delayed));
-        let expected: Vec<MessageKey> = unlocked.filter(|(_, is_delayed)| !is_delayed).map(|(key, _)| key).collect();
+        let unlocked = self.unlocked(label);
+        let receivable = |waits: bool| -> Vec<MessageKey> {
+            let reached = unlocked.iter().take_while(|(_, is_delayed)| !(waits && *is_delayed));
+            reached.filter(|(_, is_delayed)| !is_delayed).map(|(key, _)| *key).collect()
+        };
+        // Another consumer may be the one that waits (Q31).
+        let (expected, allowed) = (receivable(in_order), receivable(in_order && self.held.is_empty()));
         let selector = label.map(|label| format!("JMSType = '{label}'").parse().expect("it is a selector"));
         let (batch, timeout) =
             (Batch { selector, passes_failed: !in_order, ..Batch::of(max) }, Duration::from_hours(1));
@@ -95,7 +100,7 @@ impl World {
             Some(Response::BegunMany { id, received, .. }) => {
                 let keys: Vec<MessageKey> = received.iter().map(|received| received.key).collect();
                 self.held.insert(id, keys.clone());
-                require(expected.starts_with(&keys), "A8", || format!("{keys:?} instead of {:?}", expected.first()))
+                require(allowed.starts_with(&keys), "A8", || format!("{keys:?} instead of {:?}", expected.first()))
             }
             _ => require(expected.is_empty(), "A61", || format!("nothing instead of {:?}", expected.first())),
         }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{QueueName, Selector, Timestamp};
+use handfast_protocol::{Order, QueueName, Selector, Timestamp};
 use handfast_store::StoreError;
 
 use super::awaiting::has_key;
@@ -17,7 +17,7 @@ use super::limits::{REMOVE_BATCH, SELECTOR_BYTES_PER_COST, SELECTOR_COST_MAX};
 use super::queues::PageSize;
 use super::waiting::WaitId;
 use super::window::{Reading, WindowEntry};
-use super::{Manager, Response};
+use super::{Manager, RequestRefused, Response};
 use crate::{MessageKey, QueueId, StoredMessage};
 
 /// What became of a message that matches.
@@ -358,6 +358,9 @@ impl Manager {
         after: Option<MessageKey>,
         size: PageSize,
     ) -> Reply {
+        if size.limit == 0 && cx.state.order_of(queue) == Order::Strict {
+            return Err(RequestRefused::ChoiceInStrictOrder { name: name.clone() }.into());
+        }
         if size.limit == 0 {
             return Ok(Some(Response::Peeked(Vec::new())));
         }

@@ -600,7 +600,8 @@ mod tests {
             order_keys().prop_map(Key::Front),
             (order_keys(), any::<u64>(), any::<Option<(u8, u64)>>())
                 .prop_map(|(key, rank, place)| Key::Follower(key, Turn { rank, place })),
-            message_keys().prop_map(Key::First),
+            prop_oneof![message_keys(), message_keys().prop_map(|key| MessageKey { priority_level: 4, ..key })]
+                .prop_map(Key::First),
             any::<[u32; 2]>()
                 .prop_map(|ids| Key::Subscription(SubscriptionId { topic: QueueId(ids[0]), queue: QueueId(ids[1]) })),
             any::<u64>().prop_map(|body| Key::References(BodyId(body))),

@@ -93,8 +93,10 @@ fn q31_a_receive_ahead_before_a_new_leaders_first_tick_passes_no_message_in_doub
     let (ids, _) = ahead(&mut world, head, 1, Batch::of(1));
     delegate(&mut world, ids[0]);
     let mut world = world.crash(0);
-    assert_eq!(ahead(&mut world, head, 1, Batch::of(1)).1, [""; 0]);
-    assert_eq!(ahead(&mut world, head, 1, Batch::of(1)).1, ["2"]);
+    for _ in 0..2 {
+        assert_eq!(ahead(&mut world, head, 1, Batch::of(1)).1, [""; 0]);
+    }
+    assert_eq!(ahead(&mut world, head, 1, Batch { passes_failed: true, ..Batch::of(1) }).1, ["2"]);
 }
 
 #[test]

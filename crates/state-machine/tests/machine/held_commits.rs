@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use handfast_protocol::CommitResult::{Deferred, Done, Held};
-use handfast_protocol::{BranchCommit, CommitResult, Heuristic, Outcome, Rights, Xid};
+use handfast_protocol::{BranchCommit, CommitResult, ConnectionId, Heuristic, Outcome, Rights, Xid};
 use handfast_queue::leader::{self, RequestRefused};
 use handfast_queue::limits::ORDER_LEVEL;
 use handfast_state_machine::participant::ended_before;
@@ -17,14 +17,17 @@ fn xid(sequence: u64) -> Xid {
     branch(3, sequence)
 }
 
-/// Prepares the branches 1 to `count`, each of which sends its number.
+/// Prepares the branches 1 to `count`, in each of which another client sends its number.
 fn prepared(mut world: World, count: u64) -> World {
     world.create("shipments");
     attach(&mut world, identity_of(3, 1, 1), Approach::First).unwrap();
     for sequence in 1..=count {
         let messages = vec![message("shipments", &sequence.to_string())];
         world.queues(leader::Request::Start { xid: xid(sequence), timeout: Duration::ZERO }).unwrap();
-        world.queues(leader::Request::Send { xid: Some(xid(sequence)), producer: None, messages }).unwrap();
+        let send = Request::Queue(leader::Request::Send { xid: Some(xid(sequence)), producer: None, messages });
+        let sent = world.ask_on(ConnectionId(10 + sequence), send);
+        world.settle();
+        world.response(sent).unwrap().unwrap();
         world.queues(leader::Request::End { xid: xid(sequence) }).unwrap();
         world.get(Request::Participant(leader::Request::Prepare { xid: xid(sequence) })).unwrap();
     }

@@ -86,7 +86,8 @@ impl World {
         self.model.messages.insert(self.sent, label);
         self.sent += 1;
         let properties = Properties { label: label.unwrap_or_default().to_owned(), ..Properties::default() };
-        let messages = vec![NewMessage { properties, order_key: label.map(str::to_owned), ..message(orders()) }];
+        let order_key = label.filter(|_| self.model.is_keyed).map(str::to_owned);
+        let messages = vec![NewMessage { properties, order_key, ..message(orders()) }];
         self.call_queue(leader::Request::Send { xid: None, producer: None, messages });
     }
 
