@@ -30,8 +30,6 @@ SQL = {
 SHORT_TIMEOUT = 0.4
 # Two failures of each of the two kinds make a dead letter, and a message lets the next pass after three outages.
 MOST_DELIVERIES = 6
-# Those outages must also have lasted this long, because the database might be restarting (Q34).
-RESTART_SECONDS = 5
 SHRINKING_SECONDS = 30
 
 
@@ -154,13 +152,12 @@ class Worker:
 
     def violation(self, program: Program) -> str | None:
         dead, shipments = self.queues(), self.queues()
-        orders = self.queues(max_attempts=2, max_abandoned=2, dead_letter=dead)
+        # In a default queue, a message that always looks like an outage would block the next one.
+        orders = self.queues(max_attempts=2, max_abandoned=2, dead_letter=dead, order="key")
         orders.put("order", "next")
         self.database.run("delete from booking")
         is_postgres = self.database.kind in ("postgres", "two-phase")
         for number in range(MOST_DELIVERIES):
-            if number == MOST_DELIVERIES - 2:
-                time.sleep(RESTART_SECONDS)
             with contextlib.closing(Delivery(self, program, number)) as delivery:
                 if delivery.receive(orders) == "next":
                     return None
