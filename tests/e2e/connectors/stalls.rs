@@ -72,7 +72,7 @@ fn a_message_that_is_always_deferred_gives_way_but_is_not_overtaken_within_its_k
 fn in_strict_order_a_deferred_message_holds_up_the_others_until_it_is_rejected() {
     let server = orders("1", &["bad", "a", "b"]);
     let mut running = Trigger::start(&mut booking(&server, 75, "1"));
-    running.until_logged("use several workers or order keys");
+    running.until_logged("use several workers or --order key");
     assert_eq!(booked(&server), "");
     crate::harness::until("the message is rejected", || {
         server.run(&["trigger", "reject", "orders"]);

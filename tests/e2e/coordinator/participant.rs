@@ -138,10 +138,11 @@ async fn p200_held_messages_outlive_their_server_until_the_coordinator_or_an_ope
     server.kill();
     server.start_again();
     let mut manager = connect(&server).await;
-    assert_eq!((recover(&mut manager).await, server.bodies("shipments").len()), (vec![xid(1), xid(2)], 1));
+    // The third has the same client, so it stays behind the held ones (P210).
+    assert_eq!((recover(&mut manager).await, server.bodies("shipments").len()), (vec![xid(1), xid(2)], 0));
     assert_eq!(roll_back(&mut manager, xid(1)).await, v1::Heuristic::Commit);
     assert_eq!(commit_many(&mut manager, &[(1, false), (2, true)]).await, [Done, Held]);
-    assert_eq!(server.bodies("shipments").len(), 2);
+    assert_eq!(server.bodies("shipments").len(), 1);
     server.run(&["transaction", "resolve", &id(2).to_string(), "commit", "--force"]).ok();
     assert_eq!((recover(&mut manager).await, server.bodies("shipments").len()), (Vec::new(), 3));
 }

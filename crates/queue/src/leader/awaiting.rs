@@ -149,7 +149,7 @@ impl Manager {
         }
         let locked = self.locks.keys(queue).filter(|(_, branch)| branch.is_none() || *branch != search.branch);
         let held = Vec::from_iter(locked.map(|(key, _)| key).chain(cx.state.held_keys_of(queue)));
-        if held.is_empty() && !self.ready.get(queue).is_some_and(|window| !window.key_waits.is_empty()) {
+        if held.is_empty() && self.ready.get(queue).is_none_or(|window| window.key_waits.is_empty()) {
             return Ok(false);
         }
         let before = self.ready.edit(queue, |window| std::mem::take(&mut window.key_waits));

@@ -104,7 +104,7 @@ impl State {
     ) -> Result<Result<Done, Refused>, StoreError> {
         let (result, xid, record) = match command {
             ForeignCommand::Prepare { xid, work, user } => {
-                let result = self.apply_prepare(overlay, now, xid.clone(), work)?;
+                let result = self.apply_prepare(overlay, now, &xid, work)?;
                 (result, xid, ForeignRecord { user: Some(user), forced: None })
             }
             ForeignCommand::Force { xid, outcome } => {

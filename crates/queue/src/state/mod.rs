@@ -277,7 +277,7 @@ impl State {
             Command::DiscardStaged { stage, ids } => self.apply_discard_staged(overlay, stage, ids).map(Ok),
             Command::Unstage { stages, bodies } => self.apply_unstage(overlay, &stages, &bodies).map(Ok),
             Command::Commit { xid, work, hold } => self.apply_commit(overlay, now, &xid, work, hold),
-            Command::Prepare { xid, work } => self.apply_prepare(overlay, now, xid, work),
+            Command::Prepare { xid, work } => self.apply_prepare(overlay, now, &xid, work),
             Command::CommitPrepared { xid, hold } => self.apply_commit_prepared(overlay, now, &xid, hold),
             Command::RollbackPrepared { xid } => self.apply_rollback_prepared(overlay, now, &xid),
             Command::Release { xid } => self.apply_release(overlay, now, &xid).map(Ok),

@@ -160,10 +160,10 @@ impl State {
         &mut self,
         overlay: &mut Overlay<'_>,
         now: Timestamp,
-        xid: Xid,
+        xid: &Xid,
         mut work: Work,
     ) -> Result<Result<Done, Refused>, StoreError> {
-        let validated = match self.validate_branch(overlay, &xid, &work)? {
+        let validated = match self.validate_branch(overlay, xid, &work)? {
             Ok(validated) => validated,
             Err(refused) => return Ok(Err(refused)),
         };
@@ -172,13 +172,13 @@ impl State {
             send.body = self.staging.settle(overlay, send.id, body, PREPARED_INLINE_BYTES_MAX);
         }
         records::put(overlay, &Key::Branch(xid.clone()), codec::encode_branch(now, &work));
-        self.journal_early(overlay, now, &xid, &validated.received)?;
+        self.journal_early(overlay, now, xid, &validated.received)?;
         let stage = work.stage;
         let mut all = validated.staged;
         all.push(work);
-        self.note_prepared(overlay, &xid, &all);
+        self.note_prepared(overlay, xid, &all);
         self.branches.prepare(xid.clone(), PreparedBranch::new(now, stage, &all));
-        self.hold_prepared_keys(overlay, &xid)?;
+        self.hold_prepared_keys(overlay, xid)?;
         Ok(Ok(Done::Prepared))
     }
 

@@ -1,7 +1,7 @@
 //! A store that the node and the flusher share, as they share RocksDB. A crash resets it to its last flush.
 
 use std::hash::{Hash, Hasher};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 use bytes::Bytes;
 use handfast_store::{Family, MemStore, ScanCallback, Store, StoreError, WriteBatch};
@@ -9,23 +9,24 @@ use handfast_store::{Family, MemStore, ScanCallback, Store, StoreError, WriteBat
 /// A clone shares the same store. A fork is a copy.
 #[derive(Debug, Clone, Default)]
 pub struct FlushedStore {
-    shared: Arc<Mutex<MemStore>>,
+    shared: Arc<RwLock<MemStore>>,
 }
 
 impl FlushedStore {
-    fn lock(&self) -> MutexGuard<'_, MemStore> {
-        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
+    /// The callback of a scan may read again, as at RocksDB.
+    fn lock(&self) -> RwLockReadGuard<'_, MemStore> {
+        self.shared.read().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The store after a crash: the last flush and the first `kept` writes since, because the store may have flushed by itself.
     #[must_use]
     pub fn crashed(&self, kept: usize) -> FlushedStore {
-        FlushedStore { shared: Arc::new(Mutex::new(self.lock().crashed(kept))) }
+        FlushedStore { shared: Arc::new(RwLock::new(self.lock().crashed(kept))) }
     }
 
     #[must_use]
     pub fn fork(&self) -> FlushedStore {
-        FlushedStore { shared: Arc::new(Mutex::new(self.lock().clone())) }
+        FlushedStore { shared: Arc::new(RwLock::new(self.lock().clone())) }
     }
 
     /// Hashes the content, and every state in which a crash could leave it.
@@ -49,10 +50,10 @@ impl Store for FlushedStore {
     }
 
     fn write(&mut self, batch: WriteBatch) -> Result<(), StoreError> {
-        self.lock().write(batch)
+        self.shared.write().unwrap_or_else(PoisonError::into_inner).write(batch)
     }
 
     fn flush(&mut self) -> Result<(), StoreError> {
-        self.lock().flush()
+        self.shared.write().unwrap_or_else(PoisonError::into_inner).flush()
     }
 }
