@@ -288,7 +288,9 @@ impl Manager {
                 break;
             }
             let holder = if held { self.holder(cx, &key).cloned() } else { None };
-            if holder.is_none() && (has_expired(cx, &key, &message) || !self.is_free(cx, &key)) {
+            // A run until empty must see the failed message that others wait for, also while its return is being logged.
+            let is_held = holder.is_some() || held && self.locks.is_returning(&key);
+            if !is_held && (has_expired(cx, &key, &message) || !self.is_free(cx, &key)) {
                 continue;
             }
             let status = cx.state.status(cx.store, &key)?;
