@@ -49,6 +49,11 @@ impl Lane {
         Lane { queue, id: client.0 }
     }
 
+    /// The sends of transactions that have received from `source`.
+    pub fn of_source(queue: QueueId, source: QueueId) -> Lane {
+        Lane { queue, id: u64::MAX - u64::from(source.0) }
+    }
+
     pub fn of_key(queue: QueueId, key: &[u8]) -> Lane {
         Lane { queue, id: digest(key) }
     }

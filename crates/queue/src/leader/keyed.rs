@@ -129,8 +129,8 @@ impl Manager {
 
     /// Whether a transaction other than `branch` holds the key.
     pub(super) fn is_key_held(&self, cx: &StepContext<'_>, key: QueueKey, branch: Option<BranchId>) -> bool {
-        self.locks.excludes(&key, branch) && !is(Mutant::IgnoresKeyLocks) && !is(Mutant::PassesLockedKey)
-            || cx.state.key_holder(&key).is_some()
+        let is_locked = self.locks.excludes(&key, branch) && !is(Mutant::IgnoresKeyLocks);
+        (is_locked || cx.state.key_holder(&key).is_some()) && !is(Mutant::PassesLockedKey)
     }
 
     /// Like [`Manager::is_key_held`], and has the key's first message announced at the release.

@@ -222,7 +222,7 @@ impl State {
         let sent_at = sends.first().map_or(now, |send| send.sent_at);
         let first = FirstSend { sent_at, digest, ids: id_runs(&sends) };
         self.once.remember(overlay, &once.id, &first, replaces)?;
-        self.hold_back(overlay, now, None, &mut sends);
+        self.hold_back(overlay, now, None, None, &mut sends);
         Ok(Ok(Done::Sent(self.place_sends(overlay, now, sends)?)))
     }
 

@@ -209,7 +209,7 @@ impl State {
         if let Err(refused) = validated {
             return Ok(Err(refused));
         }
-        self.hold_back(overlay, now, None, &mut sends);
+        self.hold_back(overlay, now, None, None, &mut sends);
         Ok(Ok(Done::Sent(self.place_sends(overlay, now, sends)?)))
     }
 

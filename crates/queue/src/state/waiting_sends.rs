@@ -95,20 +95,21 @@ impl State {
     }
 
     /// Takes the messages that must wait out of sends that commit now, and stores them. `branch` is their transaction,
-    /// and whether its commit is held (P10).
+    /// and whether its commit is held (P10). `source` is the queue from which that has received.
     #[inline]
     pub(super) fn hold_back(
         &mut self,
         overlay: &mut Overlay<'_>,
         now: Timestamp,
         branch: Option<(&Xid, bool)>,
+        source: Option<QueueId>,
         sends: &mut Vec<OutgoingMessage>,
     ) {
         let held = branch.and_then(|(xid, hold)| hold.then_some(xid));
         if self.pending.is_empty() && held.is_none() {
             return;
         }
-        let (number, sender, lanes) = match branch.and_then(|(xid, _)| self.pending.take_branch(overlay, xid)) {
+        let (number, sender, mut lanes) = match branch.and_then(|(xid, _)| self.pending.take_branch(overlay, xid)) {
             Some((number, prepared)) => (number, prepared.sender, prepared.lanes),
             None => {
                 let Some((sender, _)) = self.sender.0 else { return };
@@ -118,12 +119,20 @@ impl State {
         if !sends.iter().any(is_ordered) {
             return;
         }
+        // Only waiting sends keep the lanes of their source, so that a consumer's successor stays behind them.
+        let own = lanes.len();
+        let of_source = source.iter().flat_map(|source| lanes.iter().map(|lane| Lane::of_source(lane.queue, *source)));
+        let mut of_source = Vec::from_iter(of_source);
+        of_source.dedup();
+        lanes.extend(of_source);
         let phase = if self.pending.must_wait(number, sender, &lanes) {
+            lanes.sort_unstable();
             let prepared = self.pending.awaited(number, sender, &lanes).filter(|it| it.phase != PendingPhase::Placed);
             self.promoted.awaited.extend(prepared.filter_map(|earlier| earlier.xid.clone()));
             let loads = self.store_waiting(overlay, number, sends.extract_if(.., |send| is_ordered(send)).collect());
             PendingPhase::Waiting { since: now, is_of_branch: branch.is_some(), loads }
         } else if held.is_some() {
+            lanes.truncate(own);
             PendingPhase::Placed
         } else {
             return;

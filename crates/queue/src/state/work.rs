@@ -304,6 +304,7 @@ impl State {
         work: Work,
         discards_sends: bool,
     ) -> Result<Vec<MessageKey>, StoreError> {
+        let source = staged.iter().chain([&work]).find_map(|part| part.receives.first()).map(|place| place.queue);
         let mut sends: Vec<OutgoingMessage> = work.sends;
         if !staged.is_empty() {
             sends = staged.into_iter().flat_map(|part| part.sends).chain(sends).collect();
@@ -319,7 +320,7 @@ impl State {
         if is(Mutant::SendsBackwards) {
             sends.reverse();
         }
-        self.hold_back(overlay, now, Some(branch), &mut sends);
+        self.hold_back(overlay, now, Some(branch), source, &mut sends);
         self.outgoing.begin_bundles();
         let mut places = Vec::with_capacity(sends.len());
         for mut send in sends {

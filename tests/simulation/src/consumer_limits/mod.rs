@@ -243,10 +243,9 @@ pub fn run(seed: u64) -> Result<(), Violation> {
         begun: 0,
     };
     world.call_queue(leader::Request::CreateQueue { name: orders(), settings: SettingsInForce::default().into() });
-    if seed % 4 >= 2 {
-        world.model.is_keyed = true;
-        world.set("order", "key");
-    }
+    // In a default queue, a receive may also wait for a message in doubt (Q31).
+    world.set("order", "key");
+    world.model.is_keyed = seed % 4 >= 2;
     if seed % 3 != 1 {
         let rate = [2, 5, 100][world.below(3)];
         world.model.per_second = Some(rate);

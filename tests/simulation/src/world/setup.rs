@@ -159,6 +159,8 @@ impl World {
             let expires = !is_poison && (good <= first || order + last > scenario.orders);
             if is_poison {
                 self.expect_dead_letter(order, "MaxAttempts", false);
+                // It may have held up its queue for a minute before that (Q73).
+                self.expect_dead_letter(order, "Rejected", true);
             }
             if expires {
                 self.expect_dead_letter(order, "ReceiveTimeout", true);
