@@ -100,7 +100,7 @@ internal static class GroupTests
     }
 
     [Test]
-    private static async Task TheNeighboursOfAHangingCallDoNotWaitForIt()
+    private static async Task TheCallsBeforeAHangingOneDoNotWaitForIt()
     {
         var (orders, shipments) = (Server.NewQueue("a", "b", "hangs", "c"), Server.NewQueue());
         var release = new TaskCompletionSource();
@@ -108,8 +108,9 @@ internal static class GroupTests
             orders,
             (tx, order, token) => order.Text == "hangs" ? release.Task : tx.SendAsync(shipments, order.Text, token),
             new() { CommitEvery = 32, Timeout = TimeSpan.FromSeconds(2) }));
-        await Assert.EventuallyAsync(async () => (await Server.TextsAsync(shipments)).Length == 3);
+        await Assert.EventuallyAsync(async () => await Server.TextsAsync(shipments) is ["a", "b"]);
         release.SetResult();
+        await Assert.EventuallyAsync(async () => await Server.TextsAsync(shipments) is ["a", "b", "c"]);
     }
 
     [Test]

@@ -99,6 +99,12 @@ impl Manager {
     ) -> Result<bool, StoreError> {
         let end = next.unwrap_or(full_range(search.queue).1);
         if let Some(failed) = self.first_failed_before(cx, end)? {
+            // A purge or a move may have taken it.
+            if !self.locks.contains(&failed) && cx.state.message(cx.store, &failed)?.is_none() {
+                self.forget_returned(&failed);
+                self.ready.touch(failed.queue, |window| window.forget(&failed));
+                return Ok(true);
+            }
             search.is_awaiting = !self.passed.contains(&failed) || self.locks.contains(&failed);
             if !search.is_awaiting {
                 self.end_pass(failed);

@@ -47,14 +47,16 @@ impl Model {
         self.max_active.is_none_or(|max| active < max) || receive.xid.as_ref().is_some_and(|xid| self.holds(xid))
     }
 
-    /// Whether the message is free, wanted, and behind no message of its key that the receiver lacks.
+    /// Whether the message and its key are free, and it is wanted. Unless the receive names it, it must also be behind no
+    /// message of its key that the receiver lacks.
     fn is_available(&self, receive: &Receive, sequence: u64) -> bool {
         let Some(label) = self.messages.get(&sequence) else { return false };
         let is_own = |other: &u64| receive.xid.is_some() && self.holders.get(other) == receive.xid.as_ref();
         let is_next = || self.messages.range(..sequence).all(|(other, key)| key != label || is_own(other));
+        let is_key_free = || self.holders.keys().all(|held| self.messages.get(held) != Some(label) || is_own(held));
         !self.holders.contains_key(&sequence)
             && (receive.only.is_none() || receive.only == *label)
-            && (!self.is_keyed || label.is_none() || is_next())
+            && (!self.is_keyed || label.is_none() || is_key_free() && (receive.is_by_position || is_next()))
     }
 
     pub fn deliver(&mut self, now: Timestamp, receive: &Receive, sequence: u64) -> Result<(), Violation> {
