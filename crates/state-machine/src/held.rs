@@ -152,6 +152,7 @@ impl Open {
             _ if applied >= self.entry => None,
             (Err(refusal), _) if claims_nothing(refusal) => None,
             (Err(Refusal::Queue(RequestRefused::TransactionNotActive { .. })), _) if is(Mutant::AbsenceUnasked) => None,
+            (Ok(Response::Queue(leader::Response::Committed(_))), _) if is(Mutant::AbsenceUnasked) => None,
             (Ok(_), Effect::InTransaction | Effect::Express) => None,
             (Ok(_), Effect::Durable | Effect::Commit) => Some(Fallback::Unknown),
             (Ok(_), Effect::None) | (Err(_), _) => Some(Fallback::NotLeader),

@@ -100,6 +100,8 @@ struct Oracle {
     arrivals: BTreeMap<MessageId, usize>,
     /// The branch to which each message was last dispatched.
     held: BTreeMap<MessageKey, Xid>,
+    /// A selector passes the messages that a purge is removing.
+    is_purging: bool,
 }
 
 fn orders() -> QueueName {
@@ -124,6 +126,7 @@ impl Oracle {
             waiting: BTreeMap::new(),
             arrivals: BTreeMap::new(),
             held: BTreeMap::new(),
+            is_purging: false,
         };
         oracle.crash();
         oracle
@@ -143,6 +146,7 @@ impl Oracle {
     }
 
     fn run(&mut self, op: Op) {
+        self.is_purging = matches!(op, Op::Purge) || self.is_purging && self.world.in_flight() > 0;
         match op {
             Op::Send { key, priority, is_red, lives, after } => {
                 let message = NewMessage {
@@ -261,7 +265,8 @@ impl Oracle {
                 let has_failed = |received: &Received| received.message.attempts + received.message.abandoned > 0;
                 assert!(batch.len() == 1 || !batch.iter().any(has_failed), "{batch:?} has a failed message (Q30)");
                 for received in batch {
-                    assert!(self.available(&xid, choice).contains(&received.key), "{xid} got {received:?}");
+                    let is_next = self.available(&xid, choice).contains(&received.key);
+                    assert!(is_next || self.is_purging && choice == Choice::Red, "{xid} got {received:?}");
                     self.held.insert(received.key, xid.clone());
                 }
             }
