@@ -147,7 +147,7 @@ const IN_INCIDENTS: [(&str, &str); 18] = [
 ];
 
 /// These mutants are covered by `chains.rs`, `cluster.rs`, `delivery.rs`, `features.rs`, `frameworks.rs`, `outages.rs`,
-/// `routing.rs`, `selectors.rs`, `consumer_limits.rs`, `groups.rs`, `catches.rs` and `impostors.rs`.
+/// `routing.rs`, `selectors.rs`, `consumer_limits.rs`, `groups.rs`, `catches.rs`, `default_order.rs` and `impostors.rs`.
 const OF_OTHERS: &[&str] = &[
     "prepares-unchecked",
     "believes-rollback",
@@ -306,6 +306,13 @@ const OF_OTHERS: &[&str] = &[
     "keeps-remote-subscriptions",
     "drops-withheld-copies",
     "keeps-dead-letter-setting",
+    "ignores-keys-by-default",
+    "ranks-by-priority",
+    "forwards-key-by-priority",
+    "ignores-key-locks",
+    "returns-letter-last",
+    "unblocks-again",
+    "all-await-failed",
 ];
 
 /// Returns a plan that detects the mutant for the expected reason.
