@@ -39,6 +39,7 @@ async fn a_postponed_message_keeps_its_order_and_its_delay_over_a_kill() {
 #[tokio::test]
 async fn more_postponed_messages_than_a_window_holds_delay_no_other() {
     let (server, handfast) = with_orders(&["one more"]).await;
+    server.run(&["queue", "set", "orders", "--order", "key"]).ok();
     for _ in 0..3 {
         handfast.send_batch("orders", vec![Message::text("poll"); 500]).await.unwrap();
         let options = ReceiveOptions::new().max(500).wait(LONG);
