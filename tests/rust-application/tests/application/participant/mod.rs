@@ -336,7 +336,7 @@ async fn a_message_whose_prepare_fails_or_is_refused_lets_the_next_one_pass() ->
         }
         let coordinator = coordinator.as_ref().unwrap_or(&north);
         coordinator.add_participant("archive", &format!("http://{}", service.0)).await?;
-        north.define("[queues.orders]\n[queues.shipments]").await?;
+        north.define("[queues.orders]\norder = 'key'\n[queues.shipments]").await?;
         north.client().send_batch("orders", ["panic", "refused", "lamp"].map(Message::text).into()).await?;
         let mut shipment = None;
         let shipped = async { shipment = north.client().receive("shipments", Duration::from_secs(50)).await.unwrap() };
