@@ -2,7 +2,7 @@
 //! Each result is compared with a search of the whole queue: a receive gets the first matches (A8), and gets nothing
 //! only if there is none for it (A61).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::time::Duration;
 
@@ -30,6 +30,8 @@ struct World {
     random: SplitMix64,
     /// The messages of each open transaction.
     held: BTreeMap<GlobalId, Vec<MessageKey>>,
+    /// The messages that a rollback has returned.
+    returned: BTreeSet<MessageKey>,
 }
 
 fn orders() -> QueueName {
@@ -85,8 +87,9 @@ impl World {
             let reached = unlocked.iter().take_while(|(_, is_delayed)| !(waits && *is_delayed));
             reached.filter(|(_, is_delayed)| !is_delayed).map(|(key, _)| *key).collect()
         };
-        // Another consumer may be the one that waits (Q31).
-        let (expected, allowed) = (receivable(in_order), receivable(in_order && self.held.is_empty()));
+        // A consumer that is retrying a message is the one that does not pass it (Q31).
+        let is_retrying = self.held.values().flatten().any(|key| self.returned.contains(key));
+        let (expected, allowed) = (receivable(in_order), receivable(in_order && !is_retrying));
         let selector = label.map(|label| format!("JMSType = '{label}'").parse().expect("it is a selector"));
         let (batch, timeout) =
             (Batch { selector, passes_failed: !in_order, ..Batch::of(max) }, Duration::from_hours(1));
@@ -110,8 +113,9 @@ impl World {
         let (which, how) = (self.below(self.held.len().max(1)), self.below(3));
         let Some(id) = self.held.keys().nth(which).copied() else { return };
         // The failure of a large batch would delay more messages than a queue keeps track of.
-        let is_small = self.held.remove(&id).is_some_and(|keys| keys.len() < 10);
-        let blame = (how == 1 && is_small).then(|| Blame::Message { error: "failed".to_owned() });
+        let keys = self.held.remove(&id).unwrap_or_default();
+        let blame = (how == 1 && keys.len() < 10).then(|| Blame::Message { error: "failed".to_owned() });
+        self.returned.extend(keys);
         self.call(match how {
             0 => Request::Coordinator(coordinator::Request::Commit { id, votes: Default::default() }),
             _ => Request::Rollback { id, blame },
@@ -159,7 +163,8 @@ impl World {
 pub fn run(seed: u64) -> Result<(), Violation> {
     let now = Timestamp(1_000);
     let server = if seed % 2 == 1 { Member::of_cluster(1, now, seed) } else { Member::new(1, now) };
-    let mut world = World { server, now, random: SplitMix64::new(seed), held: BTreeMap::new() };
+    let mut world =
+        World { server, now, random: SplitMix64::new(seed), held: BTreeMap::new(), returned: BTreeSet::new() };
     let changes = Settings::new().set("retry", "5s,5s").and_then(|changes| changes.set("max-attempts", "1000"));
     let settings = changes.and_then(|changes| SettingsInForce::default().changed(&changes)).expect("they are valid");
     for name in [orders(), QueueName::new("other").expect("it is a name")] {

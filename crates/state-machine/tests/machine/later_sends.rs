@@ -5,6 +5,7 @@ use std::time::Duration;
 use handfast_coordinator::{self as coordinator, CallFailed, EarlyMarker, ResourceRequest, ResourceResponse, Votes};
 use handfast_protocol::{
     ConnectionId, GlobalId, MarkerState, Outcome, ProducerName, ProducerSequence, ResourceKind, ResourceName, Settings,
+    SettingsInForce,
 };
 use handfast_queue::leader::{self, NewMessage, RequestRefused};
 use handfast_queue::limits::ORDER_LEVEL;
@@ -12,6 +13,7 @@ use handfast_queue::{ClientId, Refused};
 use handfast_state_machine::{Event, Refusal, Request, Response, local_branch};
 
 use crate::marker::is_check;
+use crate::topics::distribute;
 use crate::world::{CONNECTION, World, message, queue, resource};
 
 const OTHER: ConnectionId = ConnectionId(2);
@@ -143,6 +145,43 @@ fn p210_only_the_same_client_or_key_waits_and_only_in_the_same_queue() {
     assert_eq!(world.receive(None, "others").as_deref(), Some("other queue"));
     conclude(&mut world, 1);
     assert_eq!(drain(&mut world), ["created", "paid", "behind paid"]);
+}
+
+#[test]
+fn p210_a_restarted_worker_stays_behind_the_waiting_sends_of_its_predecessor() {
+    let mut world = shop();
+    world.create("requests");
+    ["first", "second"].into_iter().for_each(|body| world.send(None, "requests", body));
+    within(&mut world, order("within", None));
+    for successor in ["restarted", "stranger"] {
+        let id = world.begin();
+        let body = world.receive(Some(id), "requests").unwrap();
+        world.send(Some(id), "orders", &body);
+        world.coordinator(coordinator::Request::Commit { id, votes: Votes::default() }).unwrap();
+        world.step(Event::Connected { connection: CONNECTION, client: ClientId::of(successor) });
+    }
+    world.send(None, "orders", "unrelated");
+    assert_eq!(drain(&mut world), ["unrelated"]);
+    conclude(&mut world, 1);
+    assert_eq!(drain(&mut world), ["within", "first", "second"]);
+}
+
+#[test]
+fn p210_a_send_to_a_topic_waits_too() {
+    let mut world = shop();
+    let mut settings = SettingsInForce::default();
+    settings.topic = true;
+    world.queues(leader::Request::CreateQueue { name: queue("events"), settings: settings.into() }).unwrap();
+    let change = leader::SubscriptionChange::Add(Default::default());
+    let subscription = leader::SubscriptionRequest { topic: queue("events"), queue: queue("orders"), change };
+    world.queues(leader::Request::Subscription(Box::new(subscription))).unwrap();
+    within(&mut world, message("events", "created"));
+    world.send(None, "events", "paid");
+    distribute(&mut world);
+    assert_eq!(drain(&mut world), NOTHING);
+    conclude(&mut world, 1);
+    distribute(&mut world);
+    assert_eq!(drain(&mut world), ["created", "paid"]);
 }
 
 #[test]

@@ -35,7 +35,7 @@ fn publish(world: &mut World, topic: &str, body: &str) {
     distribute(world);
 }
 
-fn distribute(world: &mut World) {
+pub fn distribute(world: &mut World) {
     let has_messages = |world: &World| {
         let queues = &world.node.state().queue;
         queues.topics().iter().any(|topic| queues.queue(*topic).unwrap().messages > 0)

@@ -321,7 +321,8 @@ impl Oracle {
             return;
         }
         // Behind an expired message that a branch holds, the leader looks for the ends of delays only once a second.
-        if self.messages().iter().any(|(_, message)| message.expires_at().is_some_and(|at| at <= self.world.now)) {
+        let has_expired = |message: &StoredMessage| message.expires_at().is_some_and(|at| at <= self.world.now);
+        if self.messages().iter().any(|(place, message)| has_expired(message) && self.holder(place).is_some()) {
             return;
         }
         let mut in_order = BTreeSet::new();
