@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use handfast_protocol::{GlobalId, MessageId, ProducerName};
+use handfast_wire::v1;
 
 use crate::error::{Cause, ConnectError, RefusalCode, Refused, RequestError};
 use crate::exclusive::ExclusiveReader;
@@ -105,8 +106,21 @@ impl Handfast {
         queue: &str,
         options: ReceiveOptions,
     ) -> Result<Option<(Transaction, Vec<Received>)>, RequestError> {
-        let Some((transaction, unread)) = self.begin_receive_unread(queue, options).await? else { return Ok(None) };
-        Ok(Some((transaction, unread.read().await?)))
+        Ok(self.begin_receive_or_why(queue, options).await?.ok())
+    }
+
+    /// Like [`Self::begin_receive_with`], with the server's response if there is no message. Used by workers and the
+    /// HTTP API.
+    #[doc(hidden)]
+    pub async fn begin_receive_or_why(
+        &self,
+        queue: &str,
+        options: ReceiveOptions,
+    ) -> Result<Result<(Transaction, Vec<Received>), v1::NoMessage>, RequestError> {
+        match Transaction::begin_receive_unread(self.session.clone(), Arc::clone(&self.pool), queue, options).await? {
+            Ok((transaction, unread)) => Ok(Ok((transaction, unread.read().await?))),
+            Err(none) => Ok(Err(none)),
+        }
     }
 
     /// Like [`Self::begin_receive_with`], but does not read large bodies yet. Used by triggers.
@@ -116,7 +130,7 @@ impl Handfast {
         queue: &str,
         options: ReceiveOptions,
     ) -> Result<Option<(Transaction, Unread)>, RequestError> {
-        Transaction::begin_receive_unread(self.session.clone(), Arc::clone(&self.pool), queue, options).await
+        Ok(Transaction::begin_receive_unread(self.session.clone(), Arc::clone(&self.pool), queue, options).await?.ok())
     }
 
     /// Joins another process's transaction as a dependent, with a token from [`Transaction::export`].

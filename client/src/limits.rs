@@ -215,9 +215,9 @@ pub(crate) const WORKER_PAUSE_MAX: Duration = Duration::from_secs(5);
 pub(crate) const OUTAGES_UNTIL_EMPTY_MAX: u32 = 5;
 /// So does a delayed message after this time without a success.
 pub(crate) const DELAYED_UNTIL_EMPTY_MAX: Duration = Duration::from_secs(15);
-/// So does a message that waits behind a failed one for this time. It outlasts the time for which a message without a
-/// key holds up its queue under the default limits.
-pub(crate) const WAITING_UNTIL_EMPTY_MAX: Duration = Duration::from_mins(2);
+/// So does a message that is held up for this time (Q75). It outlasts the time for which a message without a key holds
+/// up its queue under the default limits.
+pub(crate) const HELD_UP_UNTIL_EMPTY_MAX: Duration = Duration::from_mins(2);
 
 /// A handler is cancelled this long after its transaction's timeout, which the server has counted by then.
 pub(crate) const HANDLER_GRACE: Duration = Duration::from_secs(1);

@@ -1,5 +1,6 @@
 //! Message positions within a queue.
 
+use std::cmp::Ordering;
 use std::fmt;
 use std::str::FromStr;
 
@@ -29,6 +30,18 @@ impl QueuePosition {
     /// Returns whether this position is delivered before `other`. Both must belong to the same queue.
     pub fn comes_before(&self, other: &QueuePosition) -> bool {
         (self.0.band, self.0.sequence) < (other.0.band, other.0.sequence)
+    }
+}
+
+impl Ord for QueuePosition {
+    fn cmp(&self, other: &QueuePosition) -> Ordering {
+        (self.0.queue, self.0.band, self.0.sequence).cmp(&(other.0.queue, other.0.band, other.0.sequence))
+    }
+}
+
+impl PartialOrd for QueuePosition {
+    fn partial_cmp(&self, other: &QueuePosition) -> Option<Ordering> {
+        Some(self.cmp(other))
     }
 }
 

@@ -34,6 +34,8 @@ pub(crate) struct QueueWork {
     calling: Option<&'static str>,
     /// The first message that it has received.
     pub received: Option<MessageId>,
+    /// The response to the last receive that has found no message.
+    pub no_message: v1::NoMessage,
     /// A call failed with a transient error, such as a full queue, which explains a later rollback (P103).
     pub has_met_outage: bool,
     /// Set while the calls of a worker's group run.
@@ -49,6 +51,7 @@ impl QueueWork {
             failure: None,
             calling: None,
             received: None,
+            no_message: v1::NoMessage::default(),
             has_met_outage: false,
             group: None,
         }
@@ -101,7 +104,8 @@ impl QueueWork {
     async fn request_unread(&mut self, queue: &str, options: ReceiveOptions) -> Result<Unread, RequestError> {
         let wait = options.wait.min(self.time_left());
         let batch = options.wait(wait).request(&self.session, Some(self.transaction.clone()), queue).await?;
-        let unread = Unread::new(self.session.clone(), batch.messages);
+        let messages = batch.map(|batch| batch.messages).map_err(|none| self.no_message = none).unwrap_or_default();
+        let unread = Unread::new(self.session.clone(), messages);
         self.received = self.received.or(unread.first_id());
         Ok(unread)
     }

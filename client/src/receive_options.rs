@@ -115,7 +115,7 @@ impl ReceiveOptions {
         session: &Session,
         transaction: Option<v1::Transaction>,
         queue: &str,
-    ) -> Result<v1::ReceivedMany, RequestError> {
+    ) -> Result<Result<v1::ReceivedMany, v1::NoMessage>, RequestError> {
         let timeout_ms = millis(self.timeout.unwrap_or(TRANSACTION_TIMEOUT_DEFAULT));
         let begin = transaction.is_none().then_some(v1::Begin { timeout_ms, after: String::new(), hold: self.hold });
         let (queue, wait_ms) = (queue.to_owned(), millis(self.wait));
@@ -124,12 +124,15 @@ impl ReceiveOptions {
             if self.key.is_some() {
                 return Err(invalid(OLDER_THAN_KEYS));
             }
-            let mut single =
-                receive::ask_for(session, v1::Receive { transaction, queue, wait_ms, begin, passes_failed: false })
-                    .await?;
-            let begun = single.as_mut().and_then(|message| message.begun.take());
-            let messages = single.into_iter().map(|message| *message).collect();
-            return Ok(v1::ReceivedMany { messages, begun, reserved_ids: None });
+            let ask = v1::Receive { transaction, queue, wait_ms, begin, passes_failed: false };
+            let Some(mut single) = receive::ask_for(session, ask).await? else {
+                return Ok(Err(v1::NoMessage::default()));
+            };
+            return Ok(Ok(v1::ReceivedMany {
+                begun: single.begun.take(),
+                messages: vec![*single],
+                reserved_ids: None,
+            }));
         }
         let (max, order_key) = (self.max as u32, self.key.unwrap_or_default());
         let request = v1::ReceiveMany {
@@ -144,8 +147,8 @@ impl ReceiveOptions {
             ..v1::ReceiveMany::default()
         };
         match session.send_request(Ask::ReceiveMany(request)).await? {
-            Answer::NoMessage(_) => Ok(v1::ReceivedMany::default()),
-            response => expect_response!(session, response, ReceivedMany, "receive many"),
+            Answer::NoMessage(none) => Ok(Err(none)),
+            response => expect_response!(session, response, ReceivedMany, "receive many").map(Ok),
         }
     }
 }

@@ -150,13 +150,13 @@ impl Transaction {
         pool: Arc<Pool>,
         queue: &str,
         options: ReceiveOptions,
-    ) -> Result<Option<(Transaction, Unread)>, RequestError> {
+    ) -> Result<Result<(Transaction, Unread), v1::NoMessage>, RequestError> {
         options.validate(true)?;
         let timeout = options.timeout.unwrap_or(TRANSACTION_TIMEOUT_DEFAULT);
-        let v1::ReceivedMany { messages, begun, reserved_ids } = options.request(&session, None, queue).await?;
-        if messages.is_empty() {
-            return Ok(None);
-        }
+        let v1::ReceivedMany { messages, begun, reserved_ids } = match options.request(&session, None, queue).await? {
+            Ok(batch) => batch,
+            Err(none) => return Ok(Err(none)),
+        };
         let begun = begun.ok_or_else(|| session.unreadable(Malformed::Missing("begun")))?;
         // From here on a drop rolls the transaction back.
         let mut transaction = Transaction::begun(session, pool, &begun.gtrid, deadline_in(timeout))?;
@@ -168,7 +168,7 @@ impl Transaction {
         }
         let unread = Unread::new(transaction.own.session.clone(), messages);
         transaction.own.received = unread.first_id();
-        Ok(Some((transaction, unread)))
+        Ok(Ok((transaction, unread)))
     }
 
     pub(crate) fn begun(

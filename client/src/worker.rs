@@ -31,7 +31,6 @@ mod policy;
 mod progress;
 mod running;
 mod signals;
-mod waiting;
 
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -56,7 +55,6 @@ use self::progress::Progress;
 pub use self::progress::Summary;
 use self::running::Running;
 pub(crate) use self::signals::Signals;
-use self::waiting::Waiting;
 use crate::{Handfast, Received};
 
 /// A set of handlers. Dropping the future of a running worker cancels its handlers, and rolls their transactions back.
@@ -67,14 +65,14 @@ pub struct Worker {
     handlers: Vec<Arc<Handler>>,
     hooks: Vec<Hook>,
     grace: Duration,
-    /// The most tasks of one handler. `TestServer::drain` lowers it.
-    concurrency_max: usize,
+    /// `TestServer::drain` runs one task for each handler, and itself ends the delays that hold up messages.
+    is_drain: bool,
 }
 
 impl Worker {
     pub fn new(handfast: &Handfast) -> Worker {
-        let (grace, concurrency_max) = (Duration::MAX, usize::MAX);
-        Worker { handfast: handfast.clone(), handlers: Vec::new(), hooks: Vec::new(), grace, concurrency_max }
+        let (grace, is_drain) = (Duration::MAX, false);
+        Worker { handfast: handfast.clone(), handlers: Vec::new(), hooks: Vec::new(), grace, is_drain }
     }
 
     /// Adds a handler. A queue can have several only if their selectors differ.
@@ -122,21 +120,19 @@ impl Worker {
 
     /// Runs until `stop` completes, and lets the handlers finish. It waits out any outage.
     pub async fn run_until(&self, stop: impl Future) -> Result<(), WorkerError> {
-        self.supervise(None, stop).await.map(drop)
+        self.supervise(false, stop).await.map(drop)
     }
 
     /// Runs until no handler finds a message, for tests and batch jobs. It waits for a retry only if other messages
     /// wait behind it, and not for messages that other consumers have locked. It fails with [`WorkerError::Outage`]
-    /// instead of waiting for an outage to end, and if a message has waited behind a failed one for two minutes.
+    /// instead of waiting for an outage to end, and if a message has been held up for two minutes.
     pub async fn run_until_empty(&self) -> Result<Summary, WorkerError> {
-        let waiting = Waiting::new(self.handfast.clone(), self.handlers.clone());
-        self.supervise(Some(Arc::new(waiting)), std::future::pending::<()>()).await
+        self.supervise(true, std::future::pending::<()>()).await
     }
 
-    /// With `until_empty`, the run ends once all consumers are idle, and it finds no waiting message.
-    async fn supervise(&self, until_empty: Option<Arc<Waiting>>, stop: impl Future) -> Result<Summary, WorkerError> {
+    async fn supervise(&self, until_empty: bool, stop: impl Future) -> Result<Summary, WorkerError> {
         self.validate()?;
-        let tasks = |handler: &Arc<Handler>| handler.concurrency.min(self.concurrency_max);
+        let tasks = |handler: &Arc<Handler>| if self.is_drain { 1 } else { handler.concurrency };
         let count = self.handlers.iter().map(tasks).sum();
         let progress = watch::Sender::new(Progress::new(count));
         let (mut consumers, running) = (JoinSet::new(), Running::default());
@@ -148,7 +144,8 @@ impl Worker {
                 handler: Arc::clone(handler),
                 size,
                 progress: progress.clone(),
-                until_empty: until_empty.clone(),
+                until_empty,
+                is_drain: self.is_drain,
                 queue: handler.queue.as_str().into(),
                 hook: self.hooks.first().cloned(),
                 running: running.clone(),

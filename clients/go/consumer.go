@@ -5,9 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"handfast.example/handfast/internal/api"
 )
 
 // consumerGroup is shared by the goroutines of one handler, one for each unit of Concurrency.
@@ -25,6 +28,8 @@ type consumerGroup struct {
 	turns chan struct{}
 	// hasDelayed is set once the server has delayed a message.
 	hasDelayed atomic.Bool
+	// isRecovered is unset at the start, and after a request whose failure may have left a transaction open.
+	isRecovered atomic.Bool
 }
 
 // idleReceivesMax lets one receive wait for a failed message, while the other passes it for all further consumers.
@@ -66,6 +71,9 @@ func (g *consumerGroup) consume(ctx context.Context) error {
 				delayedSince = cmp.Or(delayedSince, time.Now())
 			} else if !isOutage(err) {
 				delayedSince = time.Time{}
+			}
+			if tx.mayBeOpen.Load() {
+				g.isRecovered.Store(false)
 			}
 			g.idle.ended.Add(1)
 		}
@@ -116,15 +124,43 @@ func (g *consumerGroup) receive(ctx context.Context, isBusy bool) (*Tx, []Receiv
 	if g.untilEmpty && g.hasDelayed.Load() {
 		wait = waitAfterDelay
 	}
+	if err := g.recoverOrder(ctx); err != nil || ctx.Err() != nil {
+		return nil, nil, err
+	}
 	tx, batch, err := g.worker.client.receive(g.handler, wait)
-	if g.untilEmpty && tx == nil && err == nil && g.idle.noteEmpty(g.index, ended) {
-		var isWaiting bool
-		isWaiting, err = g.idle.waiting.hasAny(g.worker)
-		if err == nil && !isWaiting && g.idle.noteEmpty(g.index, ended) {
+	if err != nil {
+		g.isRecovered.Store(false)
+		return nil, nil, err
+	}
+	if len(batch) > 0 {
+		return tx, batch, nil
+	}
+	g.idle.heldUp.note(g.index, tx.heldUp)
+	if g.untilEmpty && g.idle.noteEmpty(g.index, ended) {
+		var isHeldUp bool
+		if isHeldUp, err = g.idle.heldUp.hasAny(g.worker.handlers); !isHeldUp {
 			g.stop(nil)
 		}
 	}
-	return tx, batch, err
+	return nil, nil, err
+}
+
+// recoverOrder keeps a lone consumer from passing the messages of a transaction that it or its predecessor has left
+// open (Q76).
+func (g *consumerGroup) recoverOrder(ctx context.Context) error {
+	if g.handler.Concurrency > 1 || g.isRecovered.Load() {
+		return nil
+	}
+	request := api.Request{Path: queuePath(g.handler.queue) + "/recover?wait=" + milliseconds(recoverWait)}
+	_, err := g.worker.client.server.Do(ctx, request, nil)
+	// After a conflict, the transaction is another program's, without a lease. The receive reports other refusals.
+	status := api.ProblemOf(err).Status
+	if err == nil || ctx.Err() != nil || status == http.StatusConflict || status == http.StatusNotFound ||
+		status == http.StatusBadRequest {
+		g.isRecovered.Store(true)
+		return nil
+	}
+	return err
 }
 
 // idleness finds the moment at which all of a worker's queues are empty together. A queue that was empty before a call
@@ -134,7 +170,7 @@ type idleness struct {
 	begun, ended atomic.Int64
 	// emptyBefore has, for each handler, the number of the call that was next when its queue was last found empty.
 	emptyBefore []atomic.Int64
-	waiting     waitingMessages
+	heldUp      heldUpMessages
 }
 
 // noteEmpty records a receive without a message, before which so many calls had ended. It tells whether all queues are

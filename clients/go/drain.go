@@ -80,7 +80,7 @@ func (w *Worker) settle(ctx context.Context) (waiting []handler, err error) {
 func (w *Worker) deliverAvailable(ctx context.Context, h handler, deliveries map[string]int) (bool, error) {
 	for hasDelivered := false; ctx.Err() == nil; hasDelivered = true {
 		tx, batch, err := w.client.receive(h, 0)
-		if tx == nil {
+		if len(batch) == 0 {
 			return hasDelivered, err
 		}
 		ids, err := w.deliver(ctx, h, tx, batch, func() {})

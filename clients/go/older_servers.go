@@ -10,7 +10,7 @@ import (
 // upgradeCheckInterval is how often the client asks an older server for a lease again.
 const upgradeCheckInterval = time.Minute
 
-// receive returns no transaction if no message arrives in time. It does without a lease if the server refuses one.
+// receive leaves no transaction open if no message arrives in time. It does without a lease if the server refuses one.
 func (c *Client) receive(h handler, wait time.Duration) (*Tx, []Received, error) {
 	if refused := c.leaseRefused.Load(); refused != nil && time.Since(*refused) < upgradeCheckInterval {
 		return c.receiveWithoutLease(h, wait)
@@ -35,7 +35,7 @@ func (c *Client) receiveWithoutLease(h handler, wait time.Duration) (*Tx, []Rece
 		return nil, nil, err
 	}
 	tx, batch, err := c.receiveIn(begun, h, wait)
-	if tx == nil {
+	if len(batch) == 0 {
 		_, _ = begun.rollBack(report{}) // If this fails, the transaction times out.
 	}
 	return tx, batch, err

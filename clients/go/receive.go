@@ -16,6 +16,8 @@ const (
 	// leaseTime is how long the messages of a killed worker stay locked.
 	leaseTime     = 25 * time.Second
 	renewInterval = 5 * time.Second
+	// recoverWait outlasts a lease, and ends before a request times out.
+	recoverWait = leaseTime + 2*time.Second
 	// unconfirmedMax is shorter than the lease, so that a handler is cancelled before another worker gets its messages.
 	unconfirmedMax = leaseTime - renewInterval
 )
@@ -41,7 +43,8 @@ func (c *Client) receiveIn(tx *Tx, h handler, wait time.Duration) (*Tx, []Receiv
 	}
 	batch, err := decode(records)
 	if len(batch) == 0 {
-		return nil, nil, err
+		tx.heldUp = header.Get("Handfast-Held-Up")
+		return tx, nil, err
 	}
 	tx.id = cmp.Or(tx.id, header.Get(transactionHeader))
 	tx.hasMessages, tx.isHeld = true, header.Get("Handfast-Held") == "true"

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"handfast.example/handfast/internal/api"
@@ -28,6 +29,10 @@ type Tx struct {
 	hasLease    bool
 	// isHeld means that the server keeps the messages after the timeout, until the rollback.
 	isHeld bool
+	// heldUp is the message that the server has named, if the receive has found none.
+	heldUp string
+	// mayBeOpen means that the rollback has failed.
+	mayBeOpen atomic.Bool
 	// outages is the server's list for fallbackBlame.
 	outages  []string
 	stopping <-chan struct{}
@@ -141,6 +146,7 @@ func (tx *Tx) rollBack(failure report) (outcome rolledBack, err error) {
 		failure.Causes = nil // Servers up to 0.1.2 refuse them.
 		return tx.rollBack(failure)
 	}
+	tx.mayBeOpen.Store(err != nil)
 	return outcome, err
 }
 

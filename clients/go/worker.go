@@ -59,6 +59,7 @@ func (w *Worker) run(ctx context.Context, untilEmpty bool) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	idle := &idleness{emptyBefore: make([]atomic.Int64, len(w.handlers))}
+	idle.heldUp.ids = make([]string, len(w.handlers))
 	consumers := 0
 	for _, h := range w.handlers {
 		consumers += h.Concurrency

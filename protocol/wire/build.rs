@@ -11,6 +11,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let build = tonic_prost_build::configure().bytes(".").btree_map(".").boxed("Reply.answer.received");
     // Most messages have no options.
     let build = build.boxed("NewMessage.options").boxed("Received.options").boxed("Received.retry");
+    let build = build.boxed("Received.follows");
     let build = build.boxed("DeliveredMessage.return_path").boxed("Fetched.request.deliver");
     let build = build.boxed("Reply.answer.directory").boxed("TransactionOutcome.blame");
     build.codec_path("crate::SparingCodec").compile_fds(descriptors)?;

@@ -29,6 +29,7 @@ mod health;
 mod help;
 mod input;
 mod issuer;
+mod key_order;
 mod keypair;
 mod log;
 mod machine;

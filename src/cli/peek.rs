@@ -6,6 +6,7 @@ use handfast_client::{Handfast, PeekOptions, PeekedMessage, QueuePosition, Recei
 use handfast_protocol::limits::CHUNK_BYTES_MAX;
 use handfast_protocol::{QueueName, Selector, parse_duration};
 
+use super::key_order::KeyOrder;
 use super::messages::MessagePrinter;
 use super::output::print_note;
 use super::protection::OpenArgs;
@@ -18,8 +19,8 @@ const PAGE: u32 = 100;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Prints the messages that are available to receive, in queue order. Messages locked by a transaction are omitted \
-unless you pass --held. With --wait, the exit code is 3 if no message arrives. A message that cannot be verified or \
+Prints the messages that are available to receive, in the order of delivery, or by position with --places, --after or \
+--before. Messages locked by a transaction are omitted unless you pass --held. With --wait, the exit code is 3 if no message arrives. A message that cannot be verified or \
 decrypted is named on standard error, and makes the exit code 1. The last error and the next try of a message \
 that has failed also go to standard error.
 
@@ -80,13 +81,20 @@ impl Args {
         let mut page = pages.next(left).await?;
         let mut ended = if page.is_empty() && self.wait.is_some() { Ended::NoMessage } else { Ended::Done };
         let mut printer = MessagePrinter::begin(options.output)?.with_places(self.places);
-        while !page.is_empty() {
-            left -= page.len() as u64;
-            if let Some(before) = &self.before {
-                page.retain(|peeked| peeked.place.comes_before(before));
-                left = if page.is_empty() { 0 } else { left };
-            }
+        let (mut order, is_by_position) = (KeyOrder::new(), self.places || self.after.or(self.before).is_some());
+        while left > 0 {
+            let is_last = page.is_empty();
+            let mut due = if is_last { order.finish() } else { Vec::new() };
             for peeked in page {
+                due.extend(order.push(peeked.place, peeked.follows.filter(|_| !is_by_position), peeked));
+            }
+            due.truncate(usize::try_from(left).unwrap_or(usize::MAX));
+            left = if is_last { 0 } else { left - due.len() as u64 };
+            if let Some(before) = &self.before {
+                due.retain(|peeked| peeked.place.comes_before(before));
+                left = if due.is_empty() { 0 } else { left };
+            }
+            for peeked in due {
                 let (holder, retry) = (peeked.held_by.clone(), peeked.retry.clone());
                 let Some(message) = whole(&handfast, peeked).await? else { continue };
                 match opener.open(&handfast, &message).await? {
@@ -98,7 +106,7 @@ impl Args {
                 }
             }
             printer.flush()?;
-            page = pages.next(left).await?;
+            page = pages.next(if left > 0 && order.is_waiting() { u64::MAX } else { left }).await?;
         }
         printer.end()?;
         Ok(ended)

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use handfast_wire::v1;
+
 use super::{Transaction, resource_name};
 use crate::branch::Branch;
 use crate::limits::TRANSACTION_TIMEOUT_DEFAULT;
@@ -22,19 +24,19 @@ pub(crate) enum HomeError {
 }
 
 impl Transaction {
-    /// Like [`Handfast::begin_receive_with`], at the registered queue manager `home`. A branch needs its transaction
+    /// Like [`Handfast::begin_receive_or_why`], at the registered queue manager `home`. A branch needs its transaction
     /// before it can wait, so the wait is added to the timeout.
     pub(crate) async fn begin_receive_at(
         handfast: &Handfast,
         (home, queue): (&str, &str),
         mut options: ReceiveOptions,
-    ) -> Result<Option<(Transaction, Vec<Received>)>, HomeError> {
+    ) -> Result<Result<(Transaction, Vec<Received>), v1::NoMessage>, HomeError> {
         let timeout = options.timeout.take().unwrap_or(TRANSACTION_TIMEOUT_DEFAULT) + options.wait;
         let mut tx = Transaction::begin(handfast.session.clone(), Arc::clone(&handfast.pool), timeout).await?;
         tx.queues(home).await?;
         tx.home = Some(resource_name(&tx.own.session, home)?);
         let messages = tx.receive_with(queue, options).await?;
-        Ok((!messages.is_empty()).then_some((tx, messages)))
+        Ok(if messages.is_empty() { Err(std::mem::take(&mut tx.work().no_message)) } else { Ok((tx, messages)) })
     }
 
     /// The work to which the transaction's own sends and receives belong.

@@ -134,6 +134,8 @@ pub struct PeekedMessage {
     pub held_by: Option<String>,
     /// Set if the message has failed in this queue.
     pub retry: Option<Retry>,
+    /// The message before this one in its key, if their priorities may list them in another order.
+    pub follows: Option<QueuePosition>,
     pub(crate) apart_body: u64,
 }
 
@@ -147,6 +149,7 @@ impl TryFrom<v1::Received> for PeekedMessage {
         let body_length = body_length.max(wire.body.len() as u64);
         let held_by = Some(wire.held_by.clone()).filter(|xid| !xid.is_empty());
         let retry = wire.retry.take().map(|retry| Retry::from(*retry));
-        Ok(PeekedMessage { place, message: received(wire)?, body_length, held_by, retry, apart_body })
+        let follows = wire.follows.take().map(|key| QueuePosition::new(*key));
+        Ok(PeekedMessage { place, message: received(wire)?, body_length, held_by, retry, follows, apart_body })
     }
 }

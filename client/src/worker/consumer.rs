@@ -11,13 +11,13 @@ use super::attempt::{Call, roll_back};
 use super::error::Verdict;
 use super::hook::Hook;
 use super::policy::{Action, Ending, GroupSize, Work, next_action, next_group_size};
-use super::progress::{Attempt, Progress};
+use super::progress::{Attempt, HeldUp, Progress};
 use super::running::Running;
 use super::signals::Signals;
-use super::waiting::Waiting;
 use super::{Handler, WorkerError};
 use crate::limits::{
-    HANDLER_GRACE, UNDECIDED_AWAITED_FOR, WORKER_WAIT, WORKER_WAIT_AFTER_DELAY, WORKER_WAIT_UNTIL_EMPTY,
+    HANDLER_GRACE, HELD_UP_UNTIL_EMPTY_MAX, UNDECIDED_AWAITED_FOR, WORKER_WAIT, WORKER_WAIT_AFTER_DELAY,
+    WORKER_WAIT_UNTIL_EMPTY,
 };
 use crate::transaction::HomeError;
 use crate::{EnlistError, Handfast, KnownOutcome, ReceiveError, Received, RefusalCode, Transaction};
@@ -28,7 +28,8 @@ pub(super) struct Consumer {
     pub handler: Arc<Handler>,
     pub size: Option<watch::Sender<GroupSize>>,
     pub progress: watch::Sender<Progress>,
-    pub until_empty: Option<Arc<Waiting>>,
+    pub until_empty: bool,
+    pub is_drain: bool,
     pub queue: Arc<str>,
     pub hook: Option<Hook>,
     pub running: Running,
@@ -66,14 +67,10 @@ impl Consumer {
         let (mut wait_until_empty, mut delayed_since) = (WORKER_WAIT_UNTIL_EMPTY, None);
         while !self.progress.borrow().is_stopping {
             let round = self.progress.borrow().round;
-            let wait = if self.until_empty.is_some() { wait_until_empty } else { WORKER_WAIT };
+            let wait = if self.until_empty { wait_until_empty } else { WORKER_WAIT };
             let attempt = self.attempt(&mut unsettled, wait).await?;
-            if let Some(waiting) = &self.until_empty {
-                self.progress.send_modify(|progress| progress.record(self.number, round, &attempt));
-                if self.progress.borrow().is_idle(round) {
-                    let is_waiting = Box::pin(waiting.has_any()).await?;
-                    self.progress.send_modify(|progress| progress.conclude(round, is_waiting));
-                }
+            if self.until_empty {
+                self.record(round, &attempt)?;
             }
             let message = unsettled.as_ref().map(|last| last.message);
             let is_other_message = std::mem::replace(&mut last_message, message) != message;
@@ -84,12 +81,12 @@ impl Consumer {
                     (Ending::Delayed { delayed_for: delayed_since.get_or_insert_with(Instant::now).elapsed() }, error)
                 }
                 done => {
-                    delayed_since.take_if(|_| !matches!(done, Attempt::Empty));
+                    delayed_since.take_if(|_| !matches!(done, Attempt::Empty(_)));
                     (Ending::Done, String::new())
                 }
             };
             let last = action;
-            action = next_action(last, ending, self.until_empty.is_some());
+            action = next_action(last, ending, self.until_empty);
             match (action, ending) {
                 (Action::Fail, _) => return Err(WorkerError::Outage { queue: queue.clone(), error }),
                 (Action::Pause { pause, .. }, _) => {
@@ -102,6 +99,18 @@ impl Consumer {
             }
         }
         Ok(())
+    }
+
+    fn record(&self, round: u64, attempt: &Attempt) -> Result<(), WorkerError> {
+        let mut result = Ok(());
+        self.progress.send_modify(|progress| result = progress.record(self.number, round, attempt, Instant::now()));
+        result.map_err(|HeldUp { queue, id }| {
+            let error = format!("message {id} has been held up for {HELD_UP_UNTIL_EMPTY_MAX:?}");
+            WorkerError::Outage {
+                error: format!("{error}; see: handfast queue show {queue}"),
+                queue: queue.to_string(),
+            }
+        })
     }
 
     /// `unsettled` is the last transaction, if its database may not have ended it. The next message must not overtake
@@ -120,11 +129,14 @@ impl Consumer {
         }
         let received = match server {
             Some(server) => Box::pin(Transaction::begin_receive_at(&self.handfast, (server, queue), receive)).await,
-            None => self.handfast.begin_receive_with(queue, receive).await.map_err(HomeError::from),
+            None => self.handfast.begin_receive_or_why(queue, receive).await.map_err(HomeError::from),
         };
         let (tx, messages) = match received {
-            Ok(Some(received)) => received,
-            Ok(None) => return Ok(Attempt::Empty),
+            Ok(Ok(received)) => received,
+            Ok(Err(none)) => {
+                let id = Some(none.held_up).filter(|id| !id.is_empty() && !self.is_drain);
+                return Ok(Attempt::Empty(id.map(|id| HeldUp { queue: Arc::clone(&self.queue), id })));
+            }
             Err(error) => {
                 let invalid = |reason| Err(WorkerError::Handler { queue: queue.clone(), reason });
                 return misuse(&error).map_or_else(|| Ok(Attempt::Outage(error.to_string())), invalid);

@@ -1,14 +1,11 @@
 //! What `TestServer::drain` needs of a worker.
 
-use std::sync::Arc;
-
 use handfast_db::with_causes;
 use handfast_protocol::Selector;
 use tokio::sync::watch;
 
 use super::error::{HandlerResult, Verdict};
 use super::hook::Hook;
-use super::waiting::Waiting;
 use super::{Next, Worker};
 use crate::limits::DRAIN_DELIVERIES_MAX;
 use crate::{Handfast, Received};
@@ -50,7 +47,7 @@ impl Worker {
         self.validate().map_err(|error| error.to_string())?;
         let (first_failure, mut seen) = watch::channel(None);
         let own = self.hooks.first().cloned();
-        let worker = Worker { hooks: Vec::new(), concurrency_max: 1, ..self.clone() }.around(move |messages, next| {
+        let worker = Worker { hooks: Vec::new(), is_drain: true, ..self.clone() }.around(move |messages, next| {
             let first_failure = first_failure.clone();
             let next: Next<'_> = Box::pin(async move {
                 let result = next.await;
@@ -66,9 +63,7 @@ impl Worker {
                 None => next,
             }
         });
-        // The drain ends the retry delays between its rounds, so a round waits for no queue.
-        let waiting = Some(Arc::new(Waiting::new(self.handfast.clone(), Vec::new())));
-        let ended = worker.supervise(waiting, async { drop(seen.wait_for(Option::is_some).await) }).await;
+        let ended = worker.supervise(true, async { drop(seen.wait_for(Option::is_some).await) }).await;
         let other = ended.map_or_else(|error| Some(error.to_string()), |summary| summary.error);
         seen.borrow().clone().or(other).map_or(Ok(()), Err)
     }

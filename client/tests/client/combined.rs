@@ -80,7 +80,7 @@ async fn without_a_message_there_is_no_transaction() {
     let (_server, handfast, mut peer) = connected().await;
     let script = async {
         let id = expect_begin_receive(&mut peer, 0).await;
-        peer.answer(id, Answer::NoMessage(v1::NoMessage {})).await;
+        peer.answer(id, Answer::NoMessage(v1::NoMessage::default())).await;
     };
     let (_, begun) = tokio::join!(script, handfast.begin_receive("orders", Duration::ZERO));
     assert!(begun.unwrap().is_none());

@@ -265,9 +265,9 @@ async fn a_wait_without_a_message_is_no_error_unless_it_was_to_wait_for_ever() {
         let (id, ask) = peer.next().await;
         let Ask::Receive(asked) = ask else { panic!("{ask:?}") };
         assert_eq!(asked.wait_ms, 2000);
-        peer.answer(id, Answer::NoMessage(v1::NoMessage {})).await;
+        peer.answer(id, Answer::NoMessage(v1::NoMessage::default())).await;
         let (id, _) = peer.next().await;
-        peer.answer(id, Answer::NoMessage(v1::NoMessage {})).await;
+        peer.answer(id, Answer::NoMessage(v1::NoMessage::default())).await;
     };
     let work = async {
         assert_eq!(tx.receive_within("orders", Duration::from_secs(2)).await.unwrap(), None);

@@ -131,6 +131,18 @@ def returns_message(job: Job) -> None:
     job.assert_committed(left=1)
 
 
+def resumes_in_order(job: Job) -> None:
+    """A lone consumer that is killed and started again gets the same message first."""
+    job.work()
+    job.put("second")
+    job.program.process.kill()
+    job.program.start()
+    for name in ("first", "second"):
+        assert job.next_called("second", "first") == name
+        job.work(name).end("return")
+    job.assert_committed()
+
+
 def lets_finish(job: Job) -> None:
     """The handler sees the stop and commits, and the next message stays in the queue."""
     call = job.work()
@@ -247,7 +259,7 @@ def fails_when_held_up(job: Job) -> None:
     job.put("second")
     call.end("retry 3600000")
     assert job.program.process.wait(180) != 0
-    assert "has waited behind a failed one" in job.program.log.read_text()
+    assert "has been held up for" in job.program.log.read_text()
     assert job.queue.counts() == [(0, 0), (0, 0)]
 
 

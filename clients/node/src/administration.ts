@@ -263,8 +263,8 @@ function filterOf(topic: string, queue: string, { where = [], selector }: Filter
   };
 }
 
-/** @internal Continues the search of a selector, which the server pauses in a long queue. */
-export async function peekPage(session: Session, ask: Ask, signals: Signals): Promise<wire.Received[]> {
+/** Continues the search of a selector, which the server pauses in a long queue. */
+async function peekPage(session: Session, ask: Ask, signals: Signals): Promise<wire.Received[]> {
   if (ask.peek?.selector) {
     session.require(SINCE.selectors, "selectors");
   }

@@ -38,6 +38,7 @@ mod properties;
 mod queue_settings;
 mod queues;
 mod receive;
+mod recover;
 mod remotes;
 mod reports;
 mod requests;
@@ -153,6 +154,7 @@ fn described_routes() -> OpenApiRouter<Gateway> {
         .routes(routes!(messages::peek, messages::send))
         .routes(routes!(transactions::cancel))
         .routes(routes!(receive::receive))
+        .routes(routes!(recover::recover))
         .routes(routes!(requests::request))
         .routes(routes!(order_keys::list))
         .routes(routes!(signing_keys::recipient))

@@ -3,11 +3,11 @@
 //! One request uses a transaction at a time: it takes the transaction out of the table and puts it back when it is
 //! done.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Instant;
 
 use handfast_client::InDoubt;
-use handfast_protocol::{Timestamp, UserId};
+use handfast_protocol::{QueueName, Timestamp, UserId};
 
 use super::lease::Lease;
 use super::party::Party;
@@ -31,6 +31,10 @@ struct Entry<W> {
     work: Option<W>,
     /// What a renewal needs. It must not wait for `work`.
     lease: Option<(Lease, InDoubt)>,
+    /// The queues of its messages without a key.
+    sources: BTreeSet<QueueName>,
+    /// The number of its requests, which shows that its client is alive.
+    requests: u64,
 }
 
 /// The reason why a request cannot work in a transaction.
@@ -51,7 +55,20 @@ impl<W> OpenTransactions<W> {
     }
 
     pub fn add(&mut self, id: Party, user: UserId, (deadline, due): (Timestamp, Instant), work: W) {
-        self.entries.insert(id, Entry { user, deadline, due: Some(due), work: Some(work), lease: None });
+        let (due, work, sources) = (Some(due), Some(work), BTreeSet::new());
+        self.entries.insert(id, Entry { user, deadline, due, work, lease: None, sources, requests: 0 });
+    }
+
+    pub fn add_source(&mut self, id: Party, queue: QueueName) {
+        if let Some(entry) = self.entries.get_mut(&id) {
+            entry.sources.insert(queue);
+        }
+    }
+
+    /// The user's transactions that hold messages without a key from this queue, each with its number of requests.
+    pub fn holders(&self, queue: &QueueName, user: UserId) -> BTreeSet<(Party, u64)> {
+        let holders = self.entries.iter().filter(|(_, entry)| entry.user == user && entry.sources.contains(queue));
+        holders.map(|(id, entry)| (*id, entry.requests)).collect()
     }
 
     pub fn set_lease(&mut self, id: Party, lease: Lease, transaction: InDoubt) {
@@ -60,9 +77,8 @@ impl<W> OpenTransactions<W> {
         }
     }
 
-    pub fn lease(&self, id: Party, user: UserId) -> Result<Option<(Lease, InDoubt)>, NotOpen> {
-        let entry = self.entries.get(&id).filter(|entry| entry.user == user);
-        entry.map(|entry| entry.lease.clone()).ok_or_else(|| self.why_absent(id))
+    pub fn lease(&mut self, id: Party, user: UserId) -> Result<Option<(Lease, InDoubt)>, NotOpen> {
+        self.for_request(id, user).map(|entry| entry.lease.clone())
     }
 
     /// `None` unless this user has the transaction open.
@@ -89,15 +105,16 @@ impl<W> OpenTransactions<W> {
 
     /// Takes the work out for one request. The transaction stays open until [`Self::remove`].
     pub fn take(&mut self, id: Party, user: UserId) -> Result<W, NotOpen> {
-        match self.entries.get_mut(&id).filter(|entry| entry.user == user) {
-            Some(entry) => entry.work.take().ok_or(NotOpen::Busy),
-            None => Err(self.why_absent(id)),
-        }
+        self.for_request(id, user)?.work.take().ok_or(NotOpen::Busy)
     }
 
-    fn why_absent(&self, id: Party) -> NotOpen {
-        let timed_out = self.timed_out.iter().find(|(other, _)| *other == id);
-        timed_out.map_or(NotOpen::Unknown, |(_, at)| NotOpen::TimedOut { at: *at })
+    fn for_request(&mut self, id: Party, user: UserId) -> Result<&mut Entry<W>, NotOpen> {
+        let Some(entry) = self.entries.get_mut(&id).filter(|entry| entry.user == user) else {
+            let timed_out = self.timed_out.iter().find(|(other, _)| *other == id);
+            return Err(timed_out.map_or(NotOpen::Unknown, |(_, at)| NotOpen::TimedOut { at: *at }));
+        };
+        entry.requests += 1;
+        Ok(entry)
     }
 
     /// Puts the handle back, or returns it if the transaction has timed out in the meantime.

@@ -92,7 +92,8 @@ enum ReceivedMessages {
                 ("Handfast-Held" = String, description = "`true` if the lease keeps the messages after the timeout"),
                 ("Handfast-Order-Key" = String, description = "The order key of a message received without `count`"),
             )),
-        (status = NO_CONTENT, description = "No message was available"),
+        (status = NO_CONTENT, description = "No message was available",
+            headers(("Handfast-Held-Up" = String, description = "After a wait, the ID of a message that is held up"))),
         ErrorResponses,
     ),
 )]
@@ -127,13 +128,15 @@ pub async fn receive(
     let caller = caller.with_lease(lease.map(Lease::new));
     let client = caller.client().await?;
     let session = SessionWatch::of(&client);
-    let begun = client.begin_receive_with(queue.as_str(), options).await;
+    let begun = client.begin_receive_or_why(queue.as_str(), options).await;
     Ok(match begun.map_err(|error| caller.or_unauthenticated(error.into()))? {
-        Some((transaction, messages)) => {
+        Ok((transaction, messages)) => {
             let held = transaction.is_held().then_some([("handfast-held", "true")]);
             (held, table.keep(&caller, transaction, &messages, session, permit), respond(&messages)).into_response()
         }
-        None => respond(&[]),
+        Err(none) => {
+            ((!none.held_up.is_empty()).then_some([("handfast-held-up", none.held_up)]), respond(&[])).into_response()
+        }
     })
 }
 

@@ -1,13 +1,14 @@
 //! Keeps the transactions of the REST API open between requests, and lends each to one request at a time.
 //! [`OpenTransactions`] has the rules, and this module adds the lock and the clock.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use handfast_client::{Handfast, InDoubt, KnownOutcome, Properties, Received, RefusalCode, Transaction};
 use handfast_protocol::limits::HOLD_GRACE;
-use handfast_protocol::{ResourceName, UserId};
+use handfast_protocol::{QueueName, ResourceName, UserId};
 
 use super::Problem;
 use super::caller::{Caller, SessionWatch};
@@ -96,6 +97,11 @@ impl TransactionTable {
         self.open().lease(id, user)
     }
 
+    /// See [`OpenTransactions::holders`].
+    pub fn holders(&self, queue: &QueueName, user: UserId) -> BTreeSet<(Party, u64)> {
+        self.open().holders(queue, user)
+    }
+
     /// Removes the transactions that have timed out or lost their session, and locks the table.
     fn open(&self) -> MutexGuard<'_, OpenTransactions<Held>> {
         let lock = || self.open.lock().unwrap_or_else(PoisonError::into_inner);
@@ -133,6 +139,9 @@ impl TransactionTable {
                 permit,
             },
         );
+        if let Some(queue) = source_without_key(received) {
+            open.add_source(id, queue);
+        }
         if let Some(lease) = caller.lease() {
             lease.renew();
             open.set_lease(id, lease.clone(), in_doubt);
@@ -226,6 +235,9 @@ impl InUse<'_> {
         if let Some((held, last)) = self.held.as_mut().zip(last_of(received)) {
             held.last_received = Some(last);
         }
+        if let Some(queue) = source_without_key(received) {
+            self.table.open().add_source(self.id, queue);
+        }
     }
 
     pub fn last_received(&self) -> Option<Received> {
@@ -252,6 +264,10 @@ impl Drop for InUse<'_> {
             self.table.open().remove(self.id);
         }
     }
+}
+
+fn source_without_key(received: &[Received]) -> Option<QueueName> {
+    received.iter().find(|message| message.order_key.is_none()).map(|message| message.queue.clone())
 }
 
 /// What a reply needs of the last message. Its other parts would keep the whole response in memory.

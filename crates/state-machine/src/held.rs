@@ -148,7 +148,7 @@ impl Open {
     fn fallback(self, response: &Result<Response, Refusal>, applied: u64) -> Option<Fallback> {
         match (response, self.effect) {
             // This response speaks of the whole wait, which may have outlasted the leadership.
-            (Ok(Response::Queue(leader::Response::NoMessage)), _) => Some(Fallback::NotLeader),
+            (Ok(Response::Queue(leader::Response::NoMessage(_))), _) => Some(Fallback::NotLeader),
             _ if applied >= self.entry => None,
             (Err(refusal), _) if claims_nothing(refusal) => None,
             (Err(Refusal::Queue(RequestRefused::TransactionNotActive { .. })), _) if is(Mutant::AbsenceUnasked) => None,

@@ -98,3 +98,26 @@ async fn blocked_keys_are_listed_with_their_cause_and_stop_no_other_key() {
     assert!(server.run(&blocked).ok().contains(r"held\u{1b}  "));
     assert_eq!(server.run(&["receive", "orders", "--count", "9"]).ok(), "{\"k\":\"free\"}\n");
 }
+
+#[test]
+fn a_copy_keeps_the_order_of_a_key_with_mixed_priorities() {
+    let server = with_queue();
+    let message =
+        |body: usize, key, priority: usize| json!({"body": body.to_string(), "key": key, "priority": priority});
+    // The gaps and the dense runs of a key both exceed a page, and a step of the search for a predecessor.
+    let key = |number: usize| if (number / 150).is_multiple_of(2) || number.is_multiple_of(77) { "ann" } else { "bob" };
+    let sent = Value::from_iter((0..600).map(|number| message(number, key(number), number * number % 7)));
+    server.run_with(&["send", "orders", "--messages"], sent.to_string().as_bytes()).ok();
+    server.run(&["queue", "create", "copy"]).ok();
+
+    let peeked = server.run(&["peek", "orders", "--output", "json"]);
+    server.run_with(&["send", "copy", "--messages"], &peeked.stdout).ok();
+    assert_eq!(server.run(&["peek", "orders", "--count", "1"]).ok(), "150\n");
+    let of_key =
+        |bodies: &str, wanted| Vec::from_iter(bodies.lines().flat_map(str::parse).filter(|it| key(*it) == wanted));
+    for output in [server.run(&["peek", "orders"]), server.run(&["receive", "copy", "--count", "600"])] {
+        for wanted in ["ann", "bob"] {
+            assert_eq!(of_key(output.ok(), wanted), Vec::from_iter((0..600).filter(|it| key(*it) == wanted)));
+        }
+    }
+}

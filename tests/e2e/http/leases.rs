@@ -52,3 +52,36 @@ fn a_lease_without_an_effect_is_refused() {
     }
     assert_eq!(request(&server, &format!("POST /v1/transactions/{id}/commit"), "").status, 200);
 }
+
+#[test]
+fn q76_a_restarted_consumer_waits_for_the_message_of_its_predecessor() {
+    let server = Server::start();
+    server.run_all(&["queue create orders", "send orders lamp", "send orders desk"]);
+    let recover = |wait| request(&server, &format!("POST /v1/queues/orders/recover?wait={wait}"), "");
+    let (_, id) = receive(&server, "orders");
+    assert!(recover("300ms").refused(409).1.contains(&id));
+    server.run_all(&["queue set orders --order key"]);
+    assert_eq!(recover("0s").status, 204);
+    server.run_all(&["queue set orders --order queue"]);
+    assert_eq!(request(&server, &format!("DELETE /v1/transactions/{id}"), "").status, 200);
+
+    for limit in ["lease=500ms", "timeout=500ms"] {
+        assert_eq!(request(&server, &format!("{RECEIVE}?wait=30s&{limit}"), "").json()["body"], "lamp");
+        assert_eq!(recover("30s").status, 204);
+    }
+    assert_eq!(request(&server, &format!("{RECEIVE}?wait=30s"), "").json()["body"], "lamp");
+}
+
+#[test]
+fn q76_recovery_waits_neither_for_a_living_consumer_nor_for_a_key() {
+    let server = Server::start();
+    server.run_all(&["queue create orders", "send orders lamp --key ann", "send orders desk"]);
+    receive(&server, "orders");
+    let received = request(&server, &format!("{RECEIVE}?lease=1h"), "");
+    std::thread::scope(|scope| {
+        let recovery = scope.spawn(|| request(&server, "POST /v1/queues/orders/recover?wait=30s", ""));
+        let id = received.header("handfast-transaction").unwrap();
+        until("the recovery has ended", || renew(&server, id).status == 204 && recovery.is_finished());
+        assert_eq!(recovery.join().unwrap().status, 204);
+    });
+}

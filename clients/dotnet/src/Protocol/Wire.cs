@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: 2af5decef68d52dfc0c5da4bd7a83730a52031f8cadde41b4ddf0956311dc30d
+// Digest of its definitions: 80c4aac51b13b2b7507bc151b76334173522eedc01adb38633d20fea2b6a69fb
 namespace Handfast;
 
 /// <summary>The fields of the protocol's messages, and the values of its enums.</summary>
@@ -783,6 +783,12 @@ internal static class Wire
         public const NumberField Deliveries = (NumberField)23;
         public const FlagField MaybeRedelivered = (FlagField)24;
         public const MessageField Retry = (MessageField)25;
+        public const MessageField Follows = (MessageField)26;
+    }
+
+    internal static class NoMessage
+    {
+        public const TextField HeldUp = (TextField)1;
     }
 
     internal static class Peeked

@@ -81,6 +81,9 @@ internal sealed partial class Work(
     /// <summary>Whether a worker runs it. Any cancellation but the worker's then counts against it.</summary>
     public bool IsOfWorker { get; set; }
 
+    /// <summary>The ID of a message that a receive could not get because of the order (Q75).</summary>
+    public string HeldUp { get; private set; } = "";
+
     /// <summary>The report that a commit has sent ahead. The caller keeps the session to read the response.</summary>
     public Call? Report { get; private set; }
 
@@ -388,7 +391,11 @@ internal sealed partial class Work(
     {
         List<ReceivedMessage> batch = [];
         var isMany = answer.Is(Wire.Reply.ReceivedMany);
-        if (!answer.Is(Wire.Reply.NoMessage))
+        if (answer.Is(Wire.Reply.NoMessage))
+        {
+            HeldUp = answer.Text(Wire.NoMessage.HeldUp);
+        }
+        else
         {
             var received = isMany ? answer.Messages(Wire.ReceivedMany.Messages) : [answer];
             if (name is null)

@@ -28,6 +28,9 @@ internal sealed class Consumer(HandfastWorker worker, Handler handler) : IDispos
     /// <summary>Whether the latest receive has returned messages.</summary>
     public bool HasMessages => hasMessages;
 
+    /// <summary>The message that the server has named when a receive last found none (Q75).</summary>
+    public string HeldUp { get; private set; } = "";
+
     /// <summary>Throws only if the client is disposed. <paramref name="stop"/> ends no running handler.</summary>
     public async Task<Attempt> AttemptAsync(long waitMs, CancellationToken stop, CancellationToken graceOver)
     {
@@ -76,6 +79,7 @@ internal sealed class Consumer(HandfastWorker worker, Handler handler) : IDispos
             hasMessages = messages.Count > 0;
             if (!hasMessages)
             {
+                HeldUp = work.HeldUp;
                 await work.CommitAsync(finishes: false, CancellationToken.None).ConfigureAwait(false);
                 return Attempt.Of(work, messages, null);
             }

@@ -167,8 +167,7 @@ public sealed class HandfastWorker(HandfastClient client)
             using var graceOver = new CancellationTokenSource();
             using var grace = stop.Token.Register(() => graceOver.CancelAfter(Grace ?? Timeout.InfiniteTimeSpan));
             handlers.ForEach(each => Log(TraceLevel.Info, $"receiving from {each.Queue} at {Client.Server}", null));
-            var supervisor = new Supervisor(consumers, Log, untilEmpty, new Waiting(this), stop, graceOver);
-            await supervisor.RunAsync().ConfigureAwait(false);
+            await new Supervisor(consumers, Log, untilEmpty, stop, graceOver).RunAsync().ConfigureAwait(false);
             Log(TraceLevel.Info, "stopped", null);
         }
         finally

@@ -10,7 +10,6 @@ internal sealed class Supervisor(
     List<Consumer> consumers,
     Action<TraceLevel, string, Exception?> log,
     bool untilEmpty,
-    Waiting waiting,
     CancellationTokenSource stop,
     CancellationTokenSource graceOver)
 {
@@ -33,6 +32,7 @@ internal sealed class Supervisor(
     private readonly Random jitter = new();
     private readonly List<Task> hanging = [];
     private readonly List<Task> lockWatches = [];
+    private readonly HeldUp heldUp = new();
 
     /// <summary>The consumers that have found their queue empty since <see cref="ended"/> last changed.</summary>
     private readonly HashSet<Consumer> idle = [];
@@ -95,7 +95,7 @@ internal sealed class Supervisor(
             var endedBefore = Volatile.Read(ref ended);
             var attempt = await consumer.AttemptAsync(waitMs, stop.Token, graceOver.Token).ConfigureAwait(false);
             if ((stop.IsCancellationRequested && attempt.Messages.Count == 0)
-                || (untilEmpty && await IsDoneAsync(consumer, attempt, endedBefore).ConfigureAwait(false)))
+                || (untilEmpty && NoteAndCheckAllIdle(consumer, attempt, endedBefore)))
             {
                 return;
             }
@@ -134,24 +134,6 @@ internal sealed class Supervisor(
         }
     }
 
-    private async Task<bool> IsDoneAsync(Consumer consumer, Attempt attempt, int endedBefore)
-    {
-        if (!NoteAndCheckAllIdle(consumer, attempt, endedBefore))
-        {
-            return false;
-        }
-        if (!await waiting.HasAnyAsync().ConfigureAwait(false))
-        {
-            // Another consumer may have received the failed message before the peek.
-            return NoteAndCheckAllIdle(consumer, attempt, endedBefore);
-        }
-        lock (gate)
-        {
-            idle.Clear();
-        }
-        return false;
-    }
-
     private bool NoteAndCheckAllIdle(Consumer consumer, Attempt attempt, int endedBefore)
     {
         lock (gate)
@@ -167,7 +149,17 @@ internal sealed class Supervisor(
             {
                 idle.Add(consumer);
             }
-            return consumers.TrueForAll(each => idle.Contains(each) && !each.HasMessages);
+            var areAllIdle = consumers.TrueForAll(each => idle.Contains(each) && !each.HasMessages);
+            foreach (var each in areAllIdle ? consumers : [])
+            {
+                if (each.HeldUp is { Length: > 0 } id)
+                {
+                    heldUp.Note(each.Handler.Queue, id);
+                    idle.Clear();
+                    return false;
+                }
+            }
+            return areAllIdle;
         }
     }
 

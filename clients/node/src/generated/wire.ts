@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: 2af5decef68d52dfc0c5da4bd7a83730a52031f8cadde41b4ddf0956311dc30d
+// Digest of its definitions: 80c4aac51b13b2b7507bc151b76334173522eedc01adb38633d20fea2b6a69fb
 
 export interface Hello {
   version: number;
@@ -585,9 +585,11 @@ export interface Received {
   deliveries: number;
   maybeRedelivered: boolean;
   retry?: Retry;
+  follows?: MessageKey;
 }
 
 export interface NoMessage {
+  heldUp: string;
 }
 
 export interface Peeked {
@@ -1391,8 +1393,10 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [23, "deliveries", "number", "plain"],
     [24, "maybeRedelivered", "boolean", "plain"],
     [25, "retry", "Retry", "optional"],
+    [26, "follows", "MessageKey", "optional"],
   ],
   NoMessage: [
+    [1, "heldUp", "string", "plain"],
   ],
   Peeked: [
     [1, "messages", "Received", "repeated"],

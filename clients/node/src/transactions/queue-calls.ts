@@ -49,6 +49,8 @@ export class QueueCalls {
   readonly signals = new Set<AbortSignal | undefined>();
   /** The queue has an order or `max-active`, so a worker keeps the messages after the timeout until it rolls back. */
   isHeld = false;
+  /** The ID of a message that a receive could not get because of the order (Q75). */
+  heldUp = "";
   receivedBytes = 0;
   /** A received message was encrypted, so the text of an error must not reach the server (S24). */
   hasCiphertext = false;
@@ -243,6 +245,7 @@ export class QueueCalls {
   /** Returns the messages in the response to a receive, which may have begun the transaction. */
   async #take(remote: Remote, session: Session, queue: string, reply: wire.Reply): Promise<Received[]> {
     if (reply.noMessage) {
+      this.heldUp = reply.noMessage.heldUp;
       return [];
     }
     const { messages, begun, reservedIds }: wire.ReceivedMany = reply.received

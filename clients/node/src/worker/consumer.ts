@@ -75,6 +75,8 @@ interface Delivery {
 export class Consumer {
   /** Gets a new consumer to take the place of this one, which has to wait for a message's earlier run. */
   replaceWith: ((successor: Consumer) => void) | undefined;
+  /** The message that the server has named when a receive last found none (Q75). */
+  heldUp = "";
   readonly reports = new Reports();
   readonly chain: Chain;
   readonly #connections: Connections;
@@ -166,6 +168,7 @@ export class Consumer {
     });
     const [first] = (call.messages = [...messages]);
     if (!first) {
+      this.heldUp = work.queues.heldUp;
       return "empty";
     }
     const { groupSize, handle } = this.handler;

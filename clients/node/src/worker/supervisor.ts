@@ -13,9 +13,9 @@ import { NotBegun } from "./adapter.js";
 import { PREFETCH_BYTES_MAX } from "./chain.js";
 import { Consumer, Stop, type Attempt, type Shared } from "./consumer.js";
 import type { Handler } from "./handler.js";
+import { HeldUp } from "./held-up.js";
 import { FAILURES_MAX, nextAction, PAUSE_MIN, RECEIVE, type Action } from "./policy.js";
 import type { Undecided } from "./reports.js";
-import { Waiting } from "./waiting.js";
 
 /** Where a worker reports, such as `console` or a logger of pino or winston. */
 export interface Logger {
@@ -38,7 +38,7 @@ export class Supervisor {
   readonly #stop = new Stop();
   readonly #ended = new Interrupt();
   readonly #consumers: Consumer[];
-  readonly #waiting: Waiting;
+  readonly #heldUp = new HeldUp();
   /** The consumers that have found no message. It is replaced after each transaction, which may have sent some. */
   #idle = new Set<Consumer>();
   /** The handlers that were given up, and still have a connection of an ORM. */
@@ -58,7 +58,6 @@ export class Supervisor {
     this.#consumers = handlers.flatMap((handler) =>
       Array.from({ length: handler.concurrency }, () => new Consumer(shared, this.#stop, handler, prefetchBytes)),
     );
-    this.#waiting = new Waiting(shared.server, handlers);
     setMaxListeners(0, this.#stop.receivesOver.signal, this.#stop.begun.signal);
   }
 
@@ -179,18 +178,16 @@ export class Supervisor {
     }
     if (attempt.end !== "empty" || wasAhead) {
       this.#idle = new Set();
-    } else if (this.#areAllIn(idle.add(consumer))) {
-      if (await this.#waiting.hasAny()) {
+    } else if (idle.add(consumer) === this.#idle && this.#consumers.every((each) => idle.has(each) && !each.isBusy)) {
+      const waiting = this.#consumers.find((each) => each.heldUp);
+      if (waiting) {
+        this.#heldUp.note(waiting.handler.queue, waiting.heldUp);
         this.#idle = new Set();
-      } else if (this.#areAllIn(idle)) {
+      } else {
         this.stop();
       }
     }
     return attempt;
-  }
-
-  #areAllIn(idle: Set<Consumer>): boolean {
-    return idle === this.#idle && this.#consumers.every((each) => idle.has(each) && !each.isBusy);
   }
 
   /** Learns the outcomes of the commits that the consumer has not waited for. */

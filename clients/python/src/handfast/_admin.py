@@ -182,7 +182,7 @@ async def peek(
             session.require(SELECTORS_SINCE, "selectors")
         # If all messages of a page are gone, an empty page would signal the end of the queue.
         for _ in range(PEEKS_MAX):
-            page = await peek_page(session, ask)
+            page = await _page(session, ask)
             if not page and isinstance(ask, wire.Peek) and (left := deadline - monotonic()) > 0:
                 waiting = wire.PeekNext(queue=ask.queue, after=ask.after, held=ask.held, wait_ms=round(left * 1000))
                 page = (await session.ask(waiting, wire.Peeked)).messages
@@ -192,7 +192,7 @@ async def peek(
         raise Refused(f"the messages of {queue} are consumed before they can be read; pass body_bytes=0", INVALID)
 
 
-async def peek_page(session: Session, ask: wire.Peek | wire.PeekBack) -> list[wire.Received]:
+async def _page(session: Session, ask: wire.Peek | wire.PeekBack) -> list[wire.Received]:
     """The server pauses a selector's long search with an empty page, and says where to go on."""
     while True:
         answer = await session.ask(ask, wire.Peeked)

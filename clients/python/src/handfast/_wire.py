@@ -1,5 +1,5 @@
 # Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-# Digest of its definitions: 2af5decef68d52dfc0c5da4bd7a83730a52031f8cadde41b4ddf0956311dc30d
+# Digest of its definitions: 80c4aac51b13b2b7507bc151b76334173522eedc01adb38633d20fea2b6a69fb
 """The protocol messages that this client uses."""
 
 from __future__ import annotations
@@ -780,11 +780,13 @@ class Received(Answer):
     deliveries: int = protobuf.plain(23, int)
     maybe_redelivered: bool = protobuf.plain(24, bool)
     retry: Retry | None = protobuf.optional(25, Retry)
+    follows: MessageKey | None = protobuf.optional(26, MessageKey)
 
 
 @dataclasses.dataclass
 class NoMessage(Answer):
     ANSWERS = 24
+    held_up: str = protobuf.plain(1, str)
 
 
 @dataclasses.dataclass

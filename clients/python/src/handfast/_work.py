@@ -69,6 +69,8 @@ class Work:
         self.within = Within(self.state, self.joins)
         self.ended: Ending | None = None
         """The commit or rollback, once it has finished."""
+        self.held_up = ""
+        """The ID of a message that a receive could not get because of the order (Q75)."""
 
     @property
     def id(self) -> str | None:
@@ -145,6 +147,7 @@ class Work:
         answer: wire.Received | wire.ReceivedMany | wire.NoMessage
         answer = await session.ask(ask, (kind, wire.NoMessage), is_wanted=self.state.is_active)
         if isinstance(answer, wire.NoMessage):
+            self.held_up = answer.held_up
             return []
         if answer.begun:
             self._note_first_receive(answer.begun, answer)

@@ -176,7 +176,7 @@ impl Manager {
         self.active.release(RECEIVE_BYTES);
         let name = received.queue;
         let response = match (connected, queue_exists) {
-            (false, _) => Ok(Response::NoMessage),
+            (false, _) => Ok(Response::NoMessage(None)),
             (true, false) => Err(RequestRefused::QueueNotFound { name }),
             (true, true) => Err(RequestRefused::SharingViolation { name }),
         };

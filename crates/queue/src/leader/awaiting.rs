@@ -80,7 +80,7 @@ impl Manager {
         Ok(false)
     }
 
-    fn is_working(&self, id: BranchId) -> bool {
+    pub(super) fn is_working(&self, id: BranchId) -> bool {
         self.branches.get(id).is_some_and(|branch| branch.phase == Phase::Active)
     }
 

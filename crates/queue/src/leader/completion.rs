@@ -133,7 +133,7 @@ impl Manager {
         for wait in connection.waits {
             // The other receives have a command in flight, which will consume their messages.
             if self.waiting.get(wait).is_some() {
-                self.end_wait(cx, wait, Ok(Response::NoMessage));
+                self.end_wait(cx, wait, Ok(Response::NoMessage(None)));
             }
         }
         for wait in connection.peeks {

@@ -298,7 +298,7 @@ impl Manager {
             self.put_back(key);
             self.waiting.note_available(key);
             self.dirty_queues.insert(key.queue);
-            self.end_wait(cx, wait, Ok(Response::NoMessage));
+            self.end_wait(cx, wait, Ok(Response::NoMessage(None)));
             return Ok(());
         }
         if search.in_order && self.is_retry(&key, &reading) && cx.state.key_hash(&key, &reading.message).is_none() {

@@ -1,7 +1,7 @@
-//! Messages that hold up others: how long they have, when that is reported (Q36), and when one without a key becomes a
-//! dead letter for it (Q73).
+//! Messages that hold up others: how long they have, when that is reported (Q36, Q75), and when one without a key
+//! becomes a dead letter for it (Q73).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 use handfast_protocol::settings::RetryDelays;
@@ -21,7 +21,8 @@ use super::purge::full_range;
 use super::retries::Finding;
 use super::returned::History;
 use super::senders::shown;
-use crate::{Blame, Command, MessageKey, QueueId};
+use super::waiting::Waiter;
+use crate::{Blame, Command, MessageKey, QueueId, QueueKey, StoredMessage};
 
 /// The messages without a key that a receive in order has waited for or retried: since when, and with which selector.
 #[derive(Debug, Clone, Default)]
@@ -111,19 +112,90 @@ impl Manager {
     /// Since when the next message that the consumer of this awaited one could receive has been there.
     fn next_waits_since(&self, cx: &StepContext<'_>, key: MessageKey) -> Result<Option<Timestamp>, StoreError> {
         let selector = self.awaited.0.get(&key).and_then(|(_, selector)| selector.as_ref());
+        Ok(self.next_receivable_behind(cx, key, selector)?.map(|(_, since)| since))
+    }
+
+    /// The first message behind `key` that a consumer could receive, and since when.
+    fn next_receivable_behind(
+        &self,
+        cx: &StepContext<'_>,
+        key: MessageKey,
+        selector: Option<&Selector>,
+    ) -> Result<Option<(MessageId, Timestamp)>, StoreError> {
         let mut found = Ok(None);
-        let since = |place: MessageKey, message: crate::StoredMessage| {
-            let is_wanted = self.is_free(cx, &place)
-                && selector.is_none_or(|selector| selector.matches(&message.selectable(self.date_offset)))
-                && (cx.state.key_hash(&place, &message).is_none() || cx.state.is_first(cx.store, &place)?);
-            let since = message.arrived_at.max(cx.state.status(cx.store, &place)?.not_before);
-            Ok((is_wanted && since <= cx.now).then_some(since))
+        let receivable = |place: MessageKey, message: StoredMessage| {
+            let is_first = cx.state.key_hash(&place, &message).is_none() || cx.state.is_first(cx.store, &place)?;
+            Ok(self.due_since(cx, (place, &message), selector)?.filter(|_| is_first).map(|since| (message.id, since)))
         };
         cx.state.scan(cx.store, key.queue, Some(key), SEARCH_SKIPS_MAX, 16 << 20, &mut |place, message| {
-            found = since(place, message);
+            found = receivable(place, message);
             if matches!(found, Ok(None)) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
         found
+    }
+
+    /// Since when a message has had no delay of its own. Returns `None` if it has one, is locked or does not match.
+    fn due_since(
+        &self,
+        cx: &StepContext<'_>,
+        (place, message): (MessageKey, &StoredMessage),
+        selector: Option<&Selector>,
+    ) -> Result<Option<Timestamp>, StoreError> {
+        let matches = |selector: &Selector| selector.matches(&message.selectable(self.date_offset));
+        if !self.is_free(cx, &place) || !selector.is_none_or(matches) {
+            return Ok(None);
+        }
+        let since = message.arrived_at.max(cx.state.status(cx.store, &place)?.not_before);
+        Ok((since <= cx.now).then_some(since))
+    }
+
+    /// Finds a message that a transaction's first receive has not got because of the order, although no consumer is
+    /// working on an earlier one (Q75).
+    pub(super) fn find_held_up(&self, cx: &StepContext<'_>, waiter: &Waiter) -> Result<Option<MessageId>, StoreError> {
+        let (queue, selector) = (waiter.queue, waiter.selector.as_ref());
+        let is_first = waiter.branch.and_then(|id| self.branches.get(id)).is_some_and(|it| it.receives.is_empty());
+        let locked = self.locks.count(queue) as u64 + cx.state.in_doubt_on(queue);
+        if !is_first || cx.state.queue(queue).is_none_or(|it| it.messages <= locked) || !self.gate(cx, queue).has_room()
+        {
+            return Ok(None);
+        }
+        let returned = self.returned.in_queue(queue).map(|(place, _)| *place).take(RETRIES_EXAMINED_MAX);
+        let mut failed = BTreeSet::from_iter(returned.chain(self.returning_before(cx.state, full_range(queue).1)));
+        failed.extend(cx.state.next_failed(cx.store, queue, None, RETRIES_EXAMINED_MAX)?);
+        let mut keys = BTreeSet::from_iter(self.locks.keys(queue).map(|(key, _)| key));
+        keys.extend(cx.state.held_keys_of(queue).take(RETRIES_EXAMINED_MAX));
+        let mut may_await = waiter.key.is_none() && !waiter.passes_failed && Manager::keeps_order(cx, queue);
+        for place in failed {
+            let key = cx.state.key_of(&Overlay::new(cx.store), &place)?.map(|(key, _)| key);
+            keys.extend(key);
+            if may_await
+                && (key.is_none() || self.is_read_strictly(cx, queue))
+                && self.is_selected(cx, selector, place)?
+            {
+                // A message behind a later failed one is behind this one too.
+                may_await = false;
+                if let Some((id, _)) = self.next_receivable_behind(cx, place, selector)? {
+                    return Ok(Some(id));
+                }
+            }
+        }
+        let is_in_use = |key: &QueueKey| self.locks.branch_of(key).is_some_and(|id| self.is_working(id));
+        let mut left = SEARCH_SKIPS_MAX;
+        for key in keys.iter().filter(|key| waiter.key.is_none_or(|hash| hash == key.hash) && !is_in_use(key)) {
+            let mut next = cx.state.key_front(cx.store, *key)?.map(|front| front.first);
+            // The first message of a key that is not held is the failed one.
+            let mut waits = cx.state.key_holder(key).is_some();
+            while let Some(turn) = next.filter(|_| left > 0) {
+                let place = turn.place_in(queue);
+                if let (true, Some(message)) = (waits, cx.state.message(cx.store, &place)?)
+                    && self.due_since(cx, (place, &message), selector)?.is_some()
+                {
+                    return Ok(Some(message.id));
+                }
+                (next, waits, left) = (cx.state.next_of_key(cx.store, *key, turn)?, true, left - 1);
+            }
+        }
+        Ok(None)
     }
 
     /// Finds a message that has held up others for so long that this is a stall, although it may not have failed: it is

@@ -79,7 +79,7 @@ impl Manager {
         }
         let barred = self.waiting.iter().filter(|waiter| !may_receive(waiter.connection, waiter.user, waiter.queue));
         for wait in barred.map(|waiter| waiter.id).collect::<Vec<WaitId>>() {
-            self.end_wait(&mut cx, wait, Ok(Response::NoMessage));
+            self.end_wait(&mut cx, wait, Ok(Response::NoMessage(None)));
         }
         let barred =
             self.peeks.iter().filter(|(_, peek)| !may_peek(peek.caller.connection, peek.caller.user, peek.queue));

@@ -288,16 +288,15 @@ impl Manager {
                 break;
             }
             let holder = if held { self.holder(cx, &key).cloned() } else { None };
-            // A run until empty must see the failed message that others wait for, also while its return is being logged.
-            let is_held = holder.is_some() || held && self.locks.is_returning(&key);
-            if !is_held && (has_expired(cx, &key, &message) || !self.is_free(cx, &key)) {
+            if holder.is_none() && (has_expired(cx, &key, &message) || !self.is_free(cx, &key)) {
                 continue;
             }
             let status = cx.state.status(cx.store, &key)?;
             let retry = self.retry_of(cx.now, (message.id, key), &status);
             *bytes += retry.as_ref().map_or(0, |retry| retry.error.len());
+            let follows = cx.state.predecessor_in_key(cx.store, key, &message)?;
             let mut shown = self.returned.mark(received(name, key, Reading { message, status }));
-            (shown.held_by, shown.retry) = (holder, retry.map(Box::new));
+            (shown.held_by, shown.retry, shown.follows) = (holder, retry.map(Box::new), follows.map(Box::new));
             if shown.message.body.len() > body_bytes {
                 // Copy the prefix, so that the response does not keep a large body in memory.
                 shown.message.body = Bytes::copy_from_slice(&shown.message.body[..body_bytes]);
@@ -510,6 +509,7 @@ pub(super) fn received(queue: &QueueName, key: MessageKey, reading: Reading) -> 
         class,
         deliveries: 0,
         maybe_redelivered: false,
+        follows: None,
         retry: None,
     }
 }

@@ -69,7 +69,7 @@ impl Manager {
         self.serve(cx, queue)?;
         if let Some(waiter) = self.waiting.get(id) {
             if wait.is_zero() && !self.is_searching_for(cx, waiter) {
-                self.end_wait(cx, id, Ok(Response::NoMessage));
+                self.end_wait(cx, id, Ok(Response::NoMessage(None)));
             } else {
                 self.timers.set(deadline, Timer::Receive(id));
             }
@@ -182,7 +182,7 @@ impl Manager {
         let receive = open.waits.iter().find(|id| self.waiting.get(**id).is_some_and(|it| it.request == request));
         let peek = open.peeks.iter().find(|id| self.peeks.get(**id).is_some_and(|it| it.caller.request == request));
         match (receive.copied(), peek.copied()) {
-            (Some(wait), _) => self.end_wait(cx, wait, Ok(Response::NoMessage)),
+            (Some(wait), _) => self.end_wait(cx, wait, Ok(Response::NoMessage(None))),
             (None, Some(wait)) => self.end_peek(cx, wait, Ok(None)),
             (None, None) => {}
         }
@@ -221,7 +221,8 @@ impl Manager {
             self.timers.set(again, Timer::Receive(id));
             self.dirty_queues.insert(queue);
         } else {
-            self.end_wait(cx, id, Ok(Response::NoMessage));
+            let held_up = self.find_held_up(cx, waiter)?;
+            self.end_wait(cx, id, Ok(Response::NoMessage(held_up)));
         }
         Ok(())
     }

@@ -197,7 +197,7 @@ impl Manager {
         for (wait, id) in waits {
             if let Some(branch) = self.branches.get_mut(id).filter(|branch| branch.has_received()) {
                 branch.is_full = true;
-                self.end_wait(cx, wait, Ok(Response::NoMessage));
+                self.end_wait(cx, wait, Ok(Response::NoMessage(None)));
             }
         }
     }

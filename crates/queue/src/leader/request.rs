@@ -473,8 +473,8 @@ pub enum Response {
         next: Option<u64>,
     },
     Stalls(Vec<Stall>),
-    /// The wait ended without a message.
-    NoMessage,
+    /// The wait ended without a message. It may name one that is held up (Q75).
+    NoMessage(Option<MessageId>),
     Peeked(Vec<Received>),
     /// The search of a peek has found nothing up to this message, and can go on behind it.
     Searched(MessageKey),
@@ -525,6 +525,8 @@ pub struct Received {
     pub maybe_redelivered: bool,
     /// In a peek, set if the message has failed.
     pub retry: Option<Box<Retry>>,
+    /// In a peek, the message before this one in its key, if their priorities may list them in another order.
+    pub follows: Option<Box<MessageKey>>,
 }
 
 /// A queue as `queue show` prints it.

@@ -23,7 +23,7 @@ impl Manager {
         match cursor.turn_of(hash) {
             Some(known) if known <= turn => return Ok(true),
             // An earlier match may have a lower priority.
-            _ if has_messages(cx, place, |level| level > place.priority_level) => {
+            _ if cx.state.has_levels(place.queue, |level| level > place.priority_level) => {
                 let front = cx.state.key_front(cx.store, QueueKey { queue: place.queue, hash })?;
                 turn = front.map_or(turn, |front| front.first);
             }
@@ -55,7 +55,7 @@ impl Manager {
             // The search will come to the rest of the key, unless some of it has a higher priority.
             let next = cx.state.next_of_key(cx.store, key, turn)?.filter(|next| {
                 let next = next.place_in(key.queue);
-                cursor.has_passed(&next) || has_messages(cx, next, |level| level != next.priority_level)
+                cursor.has_passed(&next) || cx.state.has_levels(next.queue, |level| level != next.priority_level)
             });
             let Some(next) = next else {
                 cursor.forget_key(hash);
@@ -82,11 +82,4 @@ impl Manager {
         }
         Ok(Some(found))
     }
-}
-
-/// Whether the queue of `place` may have messages at one of these priority levels.
-fn has_messages(cx: &StepContext<'_>, place: MessageKey, is_wanted: impl Fn(u8) -> bool) -> bool {
-    let mut levels =
-        cx.state.queue(place.queue).into_iter().flat_map(|it| (0..).zip(it.head.iter().zip(it.next_sequence)));
-    levels.any(|(level, (head, next))| *head < next && is_wanted(level))
 }

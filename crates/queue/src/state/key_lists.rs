@@ -75,6 +75,25 @@ impl KeyLists {
         Ok(read_followers(overlay, key, after, 1)?.pop_front())
     }
 
+    /// Returns the message before the one with this turn. The store reads only forwards, so this is an exponential
+    /// search over the ranks.
+    pub fn predecessor(&self, overlay: &Overlay<'_>, key: QueueKey, turn: Turn) -> Result<Option<Turn>, StoreError> {
+        let Some(KeyRecord { first, .. }) = self.record(overlay, key)?.filter(|it| it.first < turn) else {
+            return Ok(None);
+        };
+        let (mut latest, mut end, mut ranks) = (first, turn, 1);
+        loop {
+            let from = Turn { rank: end.rank.saturating_sub(ranks), place: None }.max(latest);
+            let found = read_between(overlay, key, (from, end), CACHED_FOLLOWERS_MAX)?;
+            match found.back() {
+                Some(&last) if found.len() < CACHED_FOLLOWERS_MAX => return Ok(Some(last)),
+                Some(&last) => (latest, ranks) = (last, (end.rank - last.rank) / 2 + 1),
+                None if from == latest => return Ok(Some(latest)),
+                None => (end, ranks) = (from, ranks.saturating_mul(2)),
+            }
+        }
+    }
+
     pub fn insert(&mut self, overlay: &mut Overlay<'_>, key: QueueKey, turn: Turn) -> Result<Place, StoreError> {
         let Some(cached) = self.load(overlay, key)? else {
             let record = KeyRecord { first: turn, messages: 1 };
@@ -151,7 +170,15 @@ fn read_followers(
     limit: usize,
 ) -> Result<VecDeque<Turn>, StoreError> {
     let from = Turn { place: Some(after.place.map_or((0, 0), |(level, sequence)| (level, sequence + 1))), ..after };
-    let end = Turn { rank: u64::MAX, place: None };
+    read_between(overlay, key, (from, Turn { rank: u64::MAX, place: None }), limit)
+}
+
+fn read_between(
+    overlay: &Overlay<'_>,
+    key: QueueKey,
+    (from, end): (Turn, Turn),
+    limit: usize,
+) -> Result<VecDeque<Turn>, StoreError> {
     let found = records::range(overlay, &Key::Follower(key, from), &Key::Follower(key, end), limit)?;
     let turn_of = |(key, _): &(Key, _)| match key {
         Key::Follower(_, turn) => *turn,

@@ -301,6 +301,26 @@ impl State {
         }
     }
 
+    /// Returns the message before this one in its key, unless the queue has no lower priority than this one's.
+    pub fn predecessor_in_key(
+        &self,
+        store: &dyn Store,
+        place: MessageKey,
+        message: &StoredMessage,
+    ) -> Result<Option<MessageKey>, StoreError> {
+        let is_lowest = || !self.has_levels(place.queue, |level| level > place.priority_level);
+        let Some(hash) = self.key_hash(&place, message).filter(|_| !is_lowest()) else { return Ok(None) };
+        let key = QueueKey { queue: place.queue, hash };
+        let before = self.key_lists.predecessor(&Overlay::new(store), key, message.turn_at(place))?;
+        Ok(before.map(|turn| turn.place_in(place.queue)))
+    }
+
+    /// Whether the queue may have messages at one of these priority levels.
+    pub fn has_levels(&self, queue: QueueId, is_wanted: impl Fn(u8) -> bool) -> bool {
+        let mut levels = self.queue(queue).into_iter().flat_map(|it| (0..).zip(it.head.iter().zip(it.next_sequence)));
+        levels.any(|(level, (head, next))| *head < next && is_wanted(level))
+    }
+
     /// Lowers the number of cached keys, so that a short test evicts some. It changes no result.
     pub fn limit_cached_keys(&mut self, keys: usize) {
         self.key_lists.limit_cache(keys);

@@ -82,7 +82,7 @@ fn p73_no_message_waits_for_a_barrier_after_the_wait() {
     world.step(Event::Tick);
     assert_eq!(world.response(request), None);
     world.pass_barrier();
-    assert_eq!(world.response(request), Some(Ok(Response::Queue(leader::Response::NoMessage))));
+    assert_eq!(world.response(request), Some(Ok(Response::Queue(leader::Response::NoMessage(None)))));
 }
 
 #[test]

@@ -67,7 +67,7 @@ fn two_requests_and_one_entry_move_a_message() {
 #[test]
 fn without_a_message_there_is_no_transaction() {
     let mut world = with_queues();
-    let none = Ok(Response::Queue(leader::Response::NoMessage));
+    let none = Ok(Response::Queue(leader::Response::NoMessage(None)));
     assert_eq!(world.get(begin_receive(0)), none);
     let waiting = world.send_request(begin_receive(5));
     world.settle();
@@ -183,7 +183,7 @@ fn sends_of_other_clients_are_discarded_with_the_transaction() {
     world.now = Timestamp(world.now.0 + 5_000);
     world.step(Event::Tick);
     world.settle();
-    assert_eq!(world.response(waiting), Some(Ok(Response::Queue(leader::Response::NoMessage))));
+    assert_eq!(world.response(waiting), Some(Ok(Response::Queue(leader::Response::NoMessage(None)))));
     assert_eq!((world.count("shipments"), open_transactions(&mut world)), (0, 0));
     world.check();
 }

@@ -367,7 +367,7 @@ fn q31_no_receive_in_order_passes_a_message_whose_consumer_is_lost_during_its_pr
     world.step(Event::Disconnected { connection });
     // Before and after the prepare is applied.
     for _ in 0..2 {
-        assert_eq!(world.queues(receive(None, true)), Ok(leader::Response::NoMessage));
+        assert_eq!(world.queues(receive(None, true)), Ok(leader::Response::NoMessage(None)));
     }
     world.get(Request::Participant(leader::Request::Commit { xid, one_phase: false })).unwrap();
     assert!(matches!(world.queues(receive(None, true)), Ok(leader::Response::Received(_))));

@@ -47,7 +47,7 @@ fn s6_revoking_a_permission_ends_waiting_receives() {
         }
         world.send(None, "orders", "late");
         for request in waiting {
-            assert_eq!(world.response(request), Some(Ok(Response::Queue(leader::Response::NoMessage))));
+            assert_eq!(world.response(request), Some(Ok(Response::Queue(leader::Response::NoMessage(None)))));
         }
         assert_eq!(world.receive(None, "orders").as_deref(), Some("late"));
     }

@@ -291,7 +291,7 @@ impl World {
             Some(Ok(Response::Queue(leader::Response::Received(received)))) => {
                 Some(String::from_utf8(received.message.body.to_vec()).unwrap())
             }
-            Some(Ok(Response::Queue(leader::Response::NoMessage))) => None,
+            Some(Ok(Response::Queue(leader::Response::NoMessage(_)))) => None,
             other => panic!("neither a message nor none: {other:?}"),
         }
     }

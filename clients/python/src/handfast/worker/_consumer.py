@@ -84,6 +84,8 @@ class Consumer(ABC):
         """The time by which the application's function that is now running must have returned."""
         self.empty_after: object = None
         """The `last_end` after which a receive has found the queue empty."""
+        self.held_up = ""
+        """The message that the server has named in its response to that receive (Q75)."""
         self.messages: list[Received] = []
         self.work: HandlerWork | None = None
         self.is_leaving = False
@@ -322,7 +324,7 @@ class Consumer(ABC):
         handler, last_end = self.handler, self._shared.last_end
         self.messages = await self._receive(work)
         if not self.messages:
-            self.empty_after = last_end
+            self.held_up, self.empty_after = work.held_up, last_end
             return
         self.empty_after = None
         if self._group and self._sizer and self._sizer.size.singles:

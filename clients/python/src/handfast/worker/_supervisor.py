@@ -16,9 +16,9 @@ from ._consumer import POLL, Consumer, Shared, TaskConsumer, ThreadConsumer, log
 from ._depth import BYTES_MAX
 from ._group import Sizer
 from ._handler import CONCURRENCY_MAX, Handler
+from ._held_up import HeldUp
 from ._hook import Hook
 from ._runs import OUTLIVING_MAX, Runs
-from ._waiting import Waiting
 
 # Python cannot end a thread. With more than so many that hang, the worker exits so that it can be restarted.
 HANGING_MAX = 100
@@ -39,7 +39,7 @@ class Supervisor:
         self._shared = shared
         self._grace = grace
         self._canceller = Canceller(self._blocking)
-        self._waiting = Waiting(self._asyncio)
+        self._held_up = HeldUp()
         self._leaves_at = math.inf
         shared.bytes_ahead = BYTES_MAX // max(1, sum(each.concurrency for each in handlers if each.prefetch))
         shared.sizers = {each: Sizer(each.commit_every, each.timeout) for each in handlers if each.commit_every > 1}
@@ -78,8 +78,11 @@ class Supervisor:
         last_end = self._shared.last_end
         if not await self._is_idle():
             return False
-        if await self._waiting.has_any(self._handlers):
-            self._shared.last_end = object()
+        for each in self._consumers:
+            if held_up := each.held_up:
+                self._held_up.note(each.handler.queue, held_up)
+                self._shared.last_end = object()
+                break
         return last_end is self._shared.last_end and await self._is_idle()
 
     async def _is_idle(self) -> bool:

@@ -98,7 +98,7 @@ impl Fixture {
         while places.len() < count {
             match self.receive(branch, Duration::ZERO).remove(0) {
                 Ok(Response::Received(received)) => places.push(received.key.sequence),
-                Ok(Response::NoMessage) => break,
+                Ok(Response::NoMessage(_)) => break,
                 other => panic!("{other:?}"),
             }
         }
@@ -209,7 +209,7 @@ fn a_long_search_goes_on_in_the_next_tick() {
         matches!(&answered[..], [Ok(Response::Received(last))] if last.key.sequence == held as u64),
         "{answered:?}"
     );
-    assert_eq!(fixture.receive("t2", Duration::ZERO), vec![Ok(Response::NoMessage)]);
+    assert_eq!(fixture.receive("t2", Duration::ZERO), vec![Ok(Response::NoMessage(None))]);
 }
 
 #[test]

@@ -198,6 +198,8 @@ impl World {
             Ok(Response::Branches(xids)) => {
                 format!("Branches [{}]", xids.iter().map(show_xid).collect::<Vec<_>>().join(" "))
             }
+            Ok(Response::NoMessage(None)) => "NoMessage".to_owned(),
+            Ok(Response::NoMessage(Some(id))) => format!("NoMessage, {} is held up", show_ids(&[*id])),
             Ok(response) => format!("{response:?}"),
             Err(RequestRefused::BodyNotStaged { body }) => format!("refused: body {} is not staged", ordinal(body.0)),
             Err(refused) => format!("refused: {refused}"),

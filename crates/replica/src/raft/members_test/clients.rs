@@ -203,10 +203,10 @@ fn after(step: Step, response: Response, checker: &mut Checker) -> Result<Option
             checker.received(&text(&received.message.body))?;
             None
         }
-        (Step::Receive, Response::Queue(NoMessage)) => None,
+        (Step::Receive, Response::Queue(NoMessage(_))) => None,
         (Step::Begin, Response::Coordinator(Begun { id, .. })) => Some(Step::Take(id)),
         (Step::Take(id), Response::Queue(Received(received))) => Some(Step::Put(id, text(&received.message.body))),
-        (Step::Take(id), Response::Queue(NoMessage)) => Some(Step::Commit(id, None)),
+        (Step::Take(id), Response::Queue(NoMessage(_))) => Some(Step::Commit(id, None)),
         (Step::Put(id, body), Response::Queue(Sent { .. })) => Some(Step::Commit(id, Some(body))),
         (Step::Commit(_, moved), Response::Coordinator(Outcome(outcome))) => {
             moved.filter(|_| outcome == KnownOutcome::Committed).into_iter().for_each(|body| checker.moved(body));

@@ -83,7 +83,9 @@ fn encode_queue_response(response: leader::Response) -> Wire {
         Response::Keys { keys, next } => {
             Wire::Keys(v1::Keys { keys: keys.into_iter().map(encode_key_view).collect(), next })
         }
-        Response::NoMessage => Wire::NoMessage(v1::NoMessage {}),
+        Response::NoMessage(held_up) => {
+            Wire::NoMessage(v1::NoMessage { held_up: held_up.map(|id| id.to_string()).unwrap_or_default() })
+        }
         Response::Peeked(messages) => {
             Wire::Peeked(v1::Peeked { messages: messages.into_iter().map(encode_received).collect(), searched: None })
         }

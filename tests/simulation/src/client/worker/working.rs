@@ -59,7 +59,7 @@ impl Worker {
                 self.attempt = Some(Attempt::new(id));
                 self.has_messages(received);
             }
-            (Step::BeginReceiving, Response::Queue(leader::Response::NoMessage)) => {
+            (Step::BeginReceiving, Response::Queue(leader::Response::NoMessage(_))) => {
                 self.retries = 0;
                 self.look();
             }
@@ -67,12 +67,12 @@ impl Worker {
                 self.has_messages(vec![*received]);
             }
             (Step::Receiving, Response::Queue(leader::Response::ReceivedMany(received))) => self.has_messages(received),
-            (Step::ToppingUp, Response::Queue(leader::Response::NoMessage)) => self.complete_batch(),
+            (Step::ToppingUp, Response::Queue(leader::Response::NoMessage(_))) => self.complete_batch(),
             (Step::ReadingBody, Response::Queue(leader::Response::BodyPart(body))) => {
                 self.attempt_mut().batch.fill(body);
                 self.complete_batch();
             }
-            (Step::Receiving, Response::Queue(leader::Response::NoMessage)) => self.found_nothing(),
+            (Step::Receiving, Response::Queue(leader::Response::NoMessage(_))) => self.found_nothing(),
             (Step::EnlistingDatabase, Response::Coordinator(response)) if self.job.early.is_some() => {
                 self.step = Step::Marking;
                 let required = if let coordinator::Response::Opening(sql) = response { sql.required_row } else { None };

@@ -117,7 +117,7 @@ impl World {
         response: &Result<Response, Refusal>,
     ) {
         let claim = match response {
-            Ok(response) if is_work && *response != Response::Queue(leader::Response::NoMessage) => return,
+            Ok(response) if is_work && !matches!(response, Response::Queue(leader::Response::NoMessage(_))) => return,
             Ok(response) => Some(format!("{response:?}")),
             Err(Refusal::NotLeader | Refusal::Unknown | Refusal::Queue(RequestRefused::Unknown)) => None,
             Err(Refusal::Coordinator(refused)) if **refused == coordinator::RequestRefused::Unknown => None,

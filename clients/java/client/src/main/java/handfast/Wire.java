@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: 2af5decef68d52dfc0c5da4bd7a83730a52031f8cadde41b4ddf0956311dc30d
+// Digest of its definitions: 80c4aac51b13b2b7507bc151b76334173522eedc01adb38633d20fea2b6a69fb
 package handfast;
 
 /** The fields of the protocol's messages, and the values of its enums. */
@@ -585,6 +585,11 @@ final class Wire {
         Field.Number DELIVERIES = new Field.Number(23);
         Field.Flag MAYBE_REDELIVERED = new Field.Flag(24);
         Field.Message RETRY = new Field.Message(25);
+        Field.Message FOLLOWS = new Field.Message(26);
+    }
+
+    interface NoMessage {
+        Field.Text HELD_UP = new Field.Text(1);
     }
 
     interface Peeked {
