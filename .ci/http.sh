@@ -34,13 +34,14 @@ use_venv schemathesis==4.32.5 openapi-spec-validator==0.9.0
 checks=not_a_server_error,status_code_conformance,content_type_conformance
 checks=$checks,response_headers_conformance,response_schema_conformance
 cd "$scratch"
-# The event stream never ends, and a request would wait for a reply that nobody sends. A first user would turn on
-# authentication, and Schemathesis cannot write the TOML of definitions. A join or a new issuer would connect to a
-# generated URL.
+# The event stream never ends, a request would wait for a reply that nobody sends, and a recovery for transactions that
+# nobody ends. A first user would turn on authentication, and Schemathesis cannot write the TOML of definitions. A join
+# or a new issuer would connect to a generated URL.
 beside_server "
     curl --fail --silent --show-error --output openapi.json \$HANDFAST_SERVER/v1/openapi.json
     openapi-spec-validator openapi.json
     schemathesis run \$HANDFAST_SERVER/v1/openapi.json --exclude-path /events --exclude-operation-id request \
         --exclude-operation-id addUser --exclude-operation-id applyDefinitions --exclude-operation-id joinDirectory \
-        --exclude-operation-id addIssuer --max-examples ${1:-5} --seed 1 --request-timeout 70 --checks $checks"
+        --exclude-operation-id addIssuer --exclude-operation-id recover \
+        --max-examples ${1:-5} --seed 1 --request-timeout 70 --checks $checks"
 cat output

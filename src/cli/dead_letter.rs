@@ -17,6 +17,8 @@ use super::{CommandError, Ended, Options, OutputFormat, terminal};
 /// The default dead-letter queue (P27).
 const DEAD_LETTERS: &str = "dead-letter";
 
+const RETURNED_AT_ONCE: usize = 100;
+
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -204,18 +206,18 @@ async fn list(output: OutputFormat, mut letters: DeadLetterPages<'_>) -> Result<
     Ok(())
 }
 
-/// Returns the dead letters page by page, each page in one transaction.
+/// Returns the dead letters in their old order, so that a running consumer gets none before an earlier one.
 async fn return_all(mut letters: DeadLetterPages<'_>, to: Option<&str>) -> Result<u64, CommandError> {
-    // Counting all dead letters needs a permission that returning some of them does not.
-    let progress = Progress::of_messages(letters.handfast.queue(letters.rest_in).await.map_or(0, |all| all.messages));
-    let mut returned = 0;
+    let mut all = Vec::new();
     while let Some(found) = letters.next().await? {
-        if !found.is_empty() {
-            let ids: Vec<MessageId> = found.iter().map(|letter| letter.message.id).collect();
-            letters.handfast.return_dead_letters(&ids, to).await?;
-            returned += ids.len() as u64;
-        }
-        progress.update(letters.seen, returned);
+        all.extend(found.iter().map(|letter| (letter.old_rank, letter.message.id)));
+    }
+    all.sort_by_key(|(rank, _)| *rank);
+    let (progress, mut returned) = (Progress::of_messages(all.len() as u64), 0);
+    for batch in all.chunks(RETURNED_AT_ONCE) {
+        letters.handfast.return_dead_letters(&Vec::from_iter(batch.iter().map(|(_, id)| *id)), to).await?;
+        returned += batch.len() as u64;
+        progress.update(returned, returned);
     }
     Ok(returned)
 }
@@ -223,16 +225,13 @@ async fn return_all(mut letters: DeadLetterPages<'_>, to: Option<&str>) -> Resul
 /// The dead letters that came from a queue, or all of them, page by page and without their bodies.
 struct DeadLetterPages<'a> {
     handfast: &'a Handfast,
-    rest_in: &'a str,
     pages: Pages<'a>,
     queue: Option<&'a QueueName>,
-    /// Dead letters that were read, those of other queues included.
-    seen: u64,
 }
 
 impl<'a> DeadLetterPages<'a> {
     fn new(handfast: &'a Handfast, rest_in: &'a str, queue: Option<&'a QueueName>) -> DeadLetterPages<'a> {
-        DeadLetterPages { handfast, rest_in, pages: Pages::new(handfast, rest_in, Bodies::Left), queue, seen: 0 }
+        DeadLetterPages { handfast, pages: Pages::new(handfast, rest_in, Bodies::Left), queue }
     }
 
     /// Returns the matching dead letters of the next page, which may be empty, or `None` at the end.
@@ -241,7 +240,6 @@ impl<'a> DeadLetterPages<'a> {
         if page.is_empty() {
             return Ok(None);
         }
-        self.seen += page.len() as u64;
         // A dead-letter queue can also contain ordinary messages.
         page.retain(|peeked| self.matches_source_queue(&peeked.message));
         Ok(Some(page))

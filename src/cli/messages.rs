@@ -2,7 +2,7 @@
 
 use std::io::{self, BufWriter, IsTerminal, Stdout, Write};
 
-use handfast_client::{Received, Retry, Signer};
+use handfast_client::{QueuePosition, Received, Retry, Signer};
 use handfast_json::MessageRecord;
 
 use super::OutputFormat;
@@ -36,16 +36,22 @@ impl MessagePrinter {
     }
 
     pub fn print(&mut self, message: &Received) -> io::Result<()> {
-        self.print_with(message, None, None, None)
+        self.print_with(message, None, None, None, None)
     }
 
     pub fn print_opened(&mut self, opened: &Opened) -> io::Result<()> {
-        self.print_with(&opened.message, None, opened.signer.as_ref(), None)
+        self.print_with(&opened.message, None, opened.signer.as_ref(), None, None)
     }
 
     /// Also prints who holds the message, and why it is retried. As text, the latter goes to standard error.
-    pub fn print_peeked(&mut self, opened: &Opened, holder: Option<&str>, retry: Option<&Retry>) -> io::Result<()> {
-        self.print_with(&opened.message, holder, opened.signer.as_ref(), retry)?;
+    pub fn print_peeked(
+        &mut self,
+        opened: &Opened,
+        holder: Option<&str>,
+        retry: Option<&Retry>,
+        follows: Option<QueuePosition>,
+    ) -> io::Result<()> {
+        self.print_with(&opened.message, holder, opened.signer.as_ref(), retry, follows)?;
         if let (MessagePrinter::Text { out, .. }, Some(Retry { error, failures, next_try_at, .. })) = (self, retry) {
             out.flush()?;
             let next = next_try_at.map_or_else(|| "now".to_owned(), |at| format!("at {at}"));
@@ -60,6 +66,7 @@ impl MessagePrinter {
         holder: Option<&str>,
         signer: Option<&Signer>,
         retry: Option<&Retry>,
+        follows: Option<QueuePosition>,
     ) -> io::Result<()> {
         match self {
             MessagePrinter::Text { out, places, is_terminal } => {
@@ -88,7 +95,8 @@ impl MessagePrinter {
                 Ok(())
             }
             MessagePrinter::Json(array) => {
-                array.push(&MessageRecord::from(message).held_by(holder).signed_by(signer).retrying(retry.cloned()))
+                let record = MessageRecord::from(message).held_by(holder).signed_by(signer);
+                array.push(&record.retrying(retry.cloned()).following(follows))
             }
         }
     }

@@ -96,9 +96,10 @@ impl Args {
             }
             for peeked in due {
                 let (holder, retry) = (peeked.held_by.clone(), peeked.retry.clone());
+                let follows = peeked.follows_later().filter(|_| is_by_position);
                 let Some(message) = whole(&handfast, peeked).await? else { continue };
                 match opener.open(&handfast, &message).await? {
-                    Ok(opened) => printer.print_peeked(&opened, holder.as_deref(), retry.as_ref())?,
+                    Ok(opened) => printer.print_peeked(&opened, holder.as_deref(), retry.as_ref(), follows)?,
                     Err(unreadable) => {
                         print_note(&unreadable.to_string());
                         ended = Ended::Unsound;

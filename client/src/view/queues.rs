@@ -136,7 +136,16 @@ pub struct PeekedMessage {
     pub retry: Option<Retry>,
     /// The message before this one in its key, if their priorities may list them in another order.
     pub follows: Option<QueuePosition>,
+    /// Sorts the dead letters of one queue into their old order, within each key or priority.
+    pub old_rank: u64,
     pub(crate) apart_body: u64,
+}
+
+impl PeekedMessage {
+    /// The message before this one in its key, if a peek lists it later because of its lower priority.
+    pub fn follows_later(&self) -> Option<QueuePosition> {
+        self.follows.filter(|before| *before > self.place)
+    }
 }
 
 impl TryFrom<v1::Received> for PeekedMessage {
@@ -149,7 +158,16 @@ impl TryFrom<v1::Received> for PeekedMessage {
         let body_length = body_length.max(wire.body.len() as u64);
         let held_by = Some(wire.held_by.clone()).filter(|xid| !xid.is_empty());
         let retry = wire.retry.take().map(|retry| Retry::from(*retry));
-        let follows = wire.follows.take().map(|key| QueuePosition::new(*key));
-        Ok(PeekedMessage { place, message: received(wire)?, body_length, held_by, retry, follows, apart_body })
+        let (follows, old_rank) = (wire.follows.take().map(|key| QueuePosition::new(*key)), wire.old_rank);
+        Ok(PeekedMessage {
+            place,
+            message: received(wire)?,
+            body_length,
+            held_by,
+            retry,
+            follows,
+            old_rank,
+            apart_body,
+        })
     }
 }

@@ -140,7 +140,7 @@ def resumes_in_order(job: Job) -> None:
     for name in ("first", "second"):
         assert job.next_called("second", "first") == name
         job.work(name).end("return")
-    job.assert_committed()
+    job.assert_committed("first", "second")
 
 
 def lets_finish(job: Job) -> None:

@@ -144,7 +144,7 @@ LIFECYCLE = [
     Row("undecided transaction",  checks.goes_on,         Setup(modes=("within",), own="server", order="key"),
         go="each consumer waits for its own outcome",
         spring="JMS promises one consumer its messages in order, and this one may yet return (Q31)"),
-    Row("restarted worker",       checks.resumes_in_order, Setup(modes=("none",), own="process", failures=2)),
+    Row("restarted worker",       checks.resumes_in_order, Setup(own="process", failures=2)),
     Row("killed worker",          checks.returns_message, Setup(own="process", failures=2)),
     Row("server restart",         checks.cancels_at_loss, Setup(own="server", concurrency=2)),
     Row("second timeout",         checks.fails_worker,    Setup(own="process", timeout=5, order="strict"),

@@ -233,7 +233,7 @@ fn stalled(stall: &Stall) -> Alert {
     Alert {
         urgency: Urgency::Now,
         title: format!("{queue} is stalled"),
-        text: format!("{cause}Its consumer keeps failing for {failing}. {advice}"),
+        text: format!("{cause}Its consumer cannot get past {failing}. {advice}"),
         remedy: Remedy::Queue { name: queue, command: if stall.messages.is_empty() { "pause" } else { "reject" } },
     }
 }

@@ -282,9 +282,9 @@ pub async fn peek_page(
             }
             if let Some(body) = whole_body(client, &peeked).await? {
                 bytes += body.len();
-                let mut received = peeked.message;
+                let (follows, mut received) = (peeked.follows_later(), peeked.message);
                 received.message.body = body;
-                records.push(MessageRecord::from(&received).retrying(peeked.retry));
+                records.push(MessageRecord::from(&received).retrying(peeked.retry).following(follows));
             }
         }
     }

@@ -18,7 +18,7 @@ use super::{Gateway, Problem};
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct RecoverQuery {
-    /// How long to wait, such as 20s; at most 60s, which is the default.
+    /// Limits the wait, such as 20s; at most 60s. By default it has no limit.
     wait: Option<String>,
 }
 
@@ -37,7 +37,7 @@ pub async fn recover(
     QueueInPath(queue): QueueInPath,
     Parameters(query): Parameters<RecoverQuery>,
 ) -> Result<StatusCode, Problem> {
-    let deadline = Instant::now() + duration("wait", query.wait.as_deref(), WAIT_MAX)?.unwrap_or(WAIT_MAX);
+    let deadline = duration("wait", query.wait.as_deref(), WAIT_MAX)?.map(|wait| Instant::now() + wait);
     let (table, user) = (&gateway.transactions, caller.user());
     let _permit = table.receiving_permit(user)?;
     let mut silent = table.holders(&queue, user);
@@ -48,7 +48,7 @@ pub async fn recover(
         _ => {}
     }
     while let Some((id, _)) = silent.first() {
-        if Instant::now() >= deadline {
+        if deadline.is_some_and(|deadline| deadline <= Instant::now()) {
             let text = format!("transaction {id} still holds messages of {queue}; ask again, or roll it back");
             return Err(Problem::new(StatusCode::CONFLICT, RefusalCode::SharingViolation, text));
         }

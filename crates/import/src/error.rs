@@ -42,6 +42,11 @@ pub enum ImportError {
     NotMessage { line: u64, cause: serde_json::Error },
     #[error("line {line}: unknown message field {name:?}; the supported fields are {}", SENT_MEMBERS.join(", "))]
     UnknownMember { line: u64, name: String },
+    #[error(
+        "line {line}: the peek has listed this message before an earlier one of its key, so the copy would reorder them; \
+         use the output of `handfast peek QUEUE --output json`, without --places, --after and --before"
+    )]
+    AheadOfKey { line: u64 },
     #[error("line {line}: {cause}")]
     Message { line: u64, cause: MessageInvalid },
     #[error("line {line} is encrypted already; export it with --decrypt, or send it as it is")]

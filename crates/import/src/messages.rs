@@ -48,6 +48,9 @@ const HISTORY_MEMBERS: &[&str] = &[
     "sent_at",
     "arrived_at",
     "held_by",
+    "last_error",
+    "failures",
+    "next_try_at",
     "queue",
     "reason",
     "error",
@@ -136,9 +139,13 @@ impl<R: BufRead> Iterator for Messages<R> {
     }
 }
 
-/// Returns the message's order key. Refuses an unknown member, which may be a misspelt property.
+/// Returns the message's order key. Refuses an unknown member, which may be a misspelt property, and a message
+/// that a peek has listed ahead of its key (Q70).
 fn checked_key(text: &[u8], line: u64) -> Result<Option<String>, ImportError> {
     let members: Members<'_> = serde_json::from_slice(text).map_err(|cause| ImportError::NotMessage { line, cause })?;
+    if members.get("follows").is_some() {
+        return Err(ImportError::AheadOfKey { line });
+    }
     let is_known = |name: &str| SENT_MEMBERS.contains(&name) || HISTORY_MEMBERS.contains(&name);
     if let Some(name) = members.keys().find(|name| !is_known(name)) {
         return Err(ImportError::UnknownMember { line, name: name.clone() });

@@ -3,7 +3,9 @@
 use std::marker::PhantomData;
 use std::time::Duration;
 
-use handfast_client::{AcknowledgmentClass, Bytes, DeadLetterGroup, FoundMessage, Received, Retry, Signer};
+use handfast_client::{
+    AcknowledgmentClass, Bytes, DeadLetterGroup, FoundMessage, QueuePosition, Received, Retry, Signer,
+};
 use serde::Serialize;
 use utoipa::openapi::{RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
@@ -50,6 +52,9 @@ pub struct MessageRecord {
     /// The order key.
     #[serde(skip_serializing_if = "Option::is_none")]
     key: Option<String>,
+    /// In a peek, the place of the message before this one in its key, if that is listed later.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    follows: Option<String>,
     /// The events that the sender wants acknowledged, such as `reach,failures`.
     #[serde(skip_serializing_if = "Option::is_none")]
     acknowledge: Option<String>,
@@ -216,6 +221,7 @@ impl From<&Received> for MessageRecord {
             signer: None,
             nonce: None,
             retry: None,
+            follows: None,
             dead_letter,
             journaled: received.journaled.as_ref().map(|journaled| JournalRecord {
                 queue: received.queue.to_string(),
@@ -238,6 +244,12 @@ impl MessageRecord {
     #[must_use]
     pub fn retrying(self, retry: Option<Retry>) -> MessageRecord {
         MessageRecord { retry: retry.map(RetryRecord::from), ..self }
+    }
+
+    /// See [`PeekedMessage::follows_later`](handfast_client::PeekedMessage::follows_later).
+    #[must_use]
+    pub fn following(self, place: Option<QueuePosition>) -> MessageRecord {
+        MessageRecord { follows: place.map(|place| place.to_string()), ..self }
     }
 
     /// Sets the transaction that has locked the message, if any.

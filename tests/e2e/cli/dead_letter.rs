@@ -83,6 +83,25 @@ fn return_all_skips_dead_letters_from_other_queues() {
     assert_eq!(server.bodies("dead-letter"), vec!["b"; 210]);
 }
 
+/// The first letter has died twice, and so is the last in the dead-letter queue.
+#[test]
+fn q72_a_running_consumer_gets_many_returned_letters_in_order() {
+    let server = Server::start().with_queues(&["orders"]);
+    let lines: String = (0..1_500).map(|number| number.to_string() + "\n").collect();
+    for way in ["dead-letter return --all", "dead-letter return --group GROUP", "queue move dead-letter orders"] {
+        server.run_with(&["send", "orders", "--lines", "--key", "ann"], lines.as_bytes()).ok();
+        server.run_all(&["queue purge orders --to-dead-letter", "queue move dead-letter orders --count 1"]);
+        server.run(&["queue", "purge", "orders", "--to-dead-letter"]).ok();
+        let groups = server.run(&["dead-letter", "groups", "--output", "json"]).json();
+        std::thread::scope(|scope| {
+            let consumer = scope.spawn(|| server.run(&["receive", "orders", "--count", "1500", "--wait", "2m"]));
+            until("the consumer waits", || server.queue("orders")["waiting_receives"] == 1);
+            server.run_all(&[&way.replace("GROUP", groups[0]["group"].as_str().unwrap())]);
+            assert!(consumer.join().unwrap().ok() == lines, "{way}");
+        });
+    }
+}
+
 #[test]
 fn an_expired_message_is_dead_lettered_or_dropped() {
     let server = Server::start().with_queues(&["orders"]);

@@ -110,6 +110,10 @@ fn a_copy_keeps_the_order_of_a_key_with_mixed_priorities() {
     server.run_with(&["send", "orders", "--messages"], sent.to_string().as_bytes()).ok();
     server.run(&["queue", "create", "copy"]).ok();
 
+    let by_position = server.run(&["peek", "orders", "--places", "--output", "json"]).stdout;
+    for listing in [by_position, crate::http::request(&server, "GET /v1/queues/orders/messages", "").body.into()] {
+        assert!(server.run_with(&["send", "copy", "--messages"], &listing).refused(1).contains("would reorder"));
+    }
     let peeked = server.run(&["peek", "orders", "--output", "json"]);
     server.run_with(&["send", "copy", "--messages"], &peeked.stdout).ok();
     assert_eq!(server.run(&["peek", "orders", "--count", "1"]).ok(), "150\n");

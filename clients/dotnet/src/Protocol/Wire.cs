@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: 80c4aac51b13b2b7507bc151b76334173522eedc01adb38633d20fea2b6a69fb
+// Digest of its definitions: 373fc7ce0c87908fa7cd526c7a77285f5cafc062eb940ceedc77444987c674db
 namespace Handfast;
 
 /// <summary>The fields of the protocol's messages, and the values of its enums.</summary>
@@ -784,6 +784,7 @@ internal static class Wire
         public const FlagField MaybeRedelivered = (FlagField)24;
         public const MessageField Retry = (MessageField)25;
         public const MessageField Follows = (MessageField)26;
+        public const NumberField OldRank = (NumberField)27;
     }
 
     internal static class NoMessage

@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: 80c4aac51b13b2b7507bc151b76334173522eedc01adb38633d20fea2b6a69fb
+// Digest of its definitions: 373fc7ce0c87908fa7cd526c7a77285f5cafc062eb940ceedc77444987c674db
 
 export interface Hello {
   version: number;
@@ -586,6 +586,7 @@ export interface Received {
   maybeRedelivered: boolean;
   retry?: Retry;
   follows?: MessageKey;
+  oldRank: number;
 }
 
 export interface NoMessage {
@@ -1394,6 +1395,7 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [24, "maybeRedelivered", "boolean", "plain"],
     [25, "retry", "Retry", "optional"],
     [26, "follows", "MessageKey", "optional"],
+    [27, "oldRank", "number", "plain"],
   ],
   NoMessage: [
     [1, "heldUp", "string", "plain"],

@@ -1,5 +1,5 @@
 # Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-# Digest of its definitions: 80c4aac51b13b2b7507bc151b76334173522eedc01adb38633d20fea2b6a69fb
+# Digest of its definitions: 373fc7ce0c87908fa7cd526c7a77285f5cafc062eb940ceedc77444987c674db
 """The protocol messages that this client uses."""
 
 from __future__ import annotations
@@ -781,6 +781,7 @@ class Received(Answer):
     maybe_redelivered: bool = protobuf.plain(24, bool)
     retry: Retry | None = protobuf.optional(25, Retry)
     follows: MessageKey | None = protobuf.optional(26, MessageKey)
+    old_rank: int = protobuf.plain(27, int)
 
 
 @dataclasses.dataclass

@@ -119,11 +119,15 @@ impl Manager {
         group: GroupId,
         fate: RemovalFate,
     ) -> Reply {
-        let Some(DeadLetterGroup { rests_in, .. }) = cx.state.group(group) else {
+        let Some(DeadLetterGroup { rests_in, queue: origin, .. }) = cx.state.group(group) else {
             return Err(RequestRefused::GroupNotFound { group }.into());
         };
         let record = cx.state.queue(*rests_in).expect("the letters of a group rest in a queue");
-        let removal = Removal::move_for(caller, fate, occupied_ranges(record));
+        let returns_to = match fate {
+            RemovalFate::ReturnGroup { to, .. } => to.or_else(|| Some(cx.state.queue_named(origin)?.id)),
+            _ => None,
+        };
+        let removal = Removal { returns_to, ..Removal::move_for(caller, fate, occupied_ranges(record)) };
         self.enqueue_removal(cx, &record.name, record.id, removal)
     }
 }

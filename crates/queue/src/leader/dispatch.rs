@@ -302,7 +302,7 @@ impl Manager {
             return Ok(());
         }
         if search.in_order && self.is_retry(&key, &reading) && cx.state.key_hash(&key, &reading.message).is_none() {
-            self.note_awaited(cx.now, key, search);
+            self.note_retried_in_order(cx.now, key, search);
         }
         let waiter = self.dequeue_waiter(wait);
         self.turns.note_served(cx, &waiter);

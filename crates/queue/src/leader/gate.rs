@@ -33,7 +33,7 @@ pub(super) enum Denied {
     /// Another connection reads the queue exclusively, or this one has lost its lease.
     NotReader,
     Paused,
-    /// The backoff, `max-rate` or the steps after an upgrade (Q71) delay all waiting receives.
+    /// The backoff, `max-rate`, or the steps of an upgrade (Q71) or of a return (Q72) delay all waiting receives.
     TooEarly,
     /// Other transactions must end, or be served, first.
     BehindOthers,
@@ -87,7 +87,9 @@ impl Gate<'_> {
         }
         let is_behind = match receive {
             Receive::AtPosition => false,
-            _ if self.cx.state.is_indexing(self.queue) => return Err(Denied::TooEarly),
+            _ if self.cx.state.is_indexing(self.queue) || self.manager.removals.returns_to(self.queue) => {
+                return Err(Denied::TooEarly);
+            }
             Receive::Waiting(waiter) | Receive::Replay(waiter) if waiter.is_barred => true,
             Receive::Waiting(_) | Receive::Further | Receive::Ahead(_) if self.cx.state.is_replaying(self.queue) => {
                 true

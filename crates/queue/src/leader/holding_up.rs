@@ -35,7 +35,16 @@ impl Awaited {
 }
 
 impl Manager {
-    pub(super) fn note_awaited(&mut self, now: Timestamp, key: MessageKey, search: &Search) {
+    /// Records the retry of a message by a receive in order. If that is long overdue, the queue was paused or had no
+    /// consumer, and it was not the message that has held up the others.
+    pub(super) fn note_retried_in_order(&mut self, now: Timestamp, key: MessageKey, search: &Search) {
+        if self.returned.of(&key).awaited_until.is_some_and(|due| now.since(due) >= STALLED_AFTER) {
+            self.awaited.remove(&key);
+        }
+        self.note_awaited(now, key, search);
+    }
+
+    fn note_awaited(&mut self, now: Timestamp, key: MessageKey, search: &Search) {
         let awaited = &mut self.awaited.0;
         if awaited.contains_key(&key) {
             return;
@@ -198,8 +207,8 @@ impl Manager {
         Ok(None)
     }
 
-    /// Finds a message that has held up others for so long that this is a stall, although it may not have failed: it is
-    /// postponed or in doubt. Returns it with the start of that time.
+    /// Finds a message that has held up others for so long that this is a stall, although it does not keep failing: it
+    /// is postponed, in doubt, or not tried again. Returns it with the start of that time.
     pub(super) fn find_holding_up(
         &mut self,
         cx: &StepContext<'_>,
@@ -208,8 +217,15 @@ impl Manager {
         let has_lasted = |since: &Timestamp| cx.now.since(*since) >= STALLED_AFTER;
         let (from, through) = full_range(queue);
         let awaited = self.awaited.0.range(from..=through).map(|(key, (since, _))| (*key, *since));
-        let postponed = self.returned.in_queue(queue).filter_map(|(key, it)| Some((*key, it.postponed_since?)));
-        let waits = awaited.chain(postponed).filter(|(_, since)| has_lasted(since)).take(RETRIES_EXAMINED_MAX);
+        // A consumer that waits for its database makes no receive, so the message counts without one.
+        let returned = self.returned.in_queue(queue).filter(|(_, it)| it.awaited_until.is_some());
+        let returned = returned.filter_map(|(key, it)| {
+            Some((*key, it.postponed_since.or(it.failing_since.filter(|_| self.is_free(cx, key)))?))
+        });
+        let in_doubt = self.failures.in_doubt.range(from..=through).filter(|_| Manager::keeps_order(cx, queue));
+        let in_doubt = in_doubt.filter_map(|key| Some((*key, cx.state.branch(cx.state.holder(key)?)?.prepared_at)));
+        let waits = awaited.chain(returned).chain(in_doubt);
+        let waits = waits.filter(|(_, since)| has_lasted(since)).take(RETRIES_EXAMINED_MAX);
         for (key, since) in Vec::from_iter(waits) {
             let Some(message) = cx.state.message(cx.store, &key)? else {
                 self.forget_returned(&key);
@@ -220,8 +236,7 @@ impl Manager {
                     Some(next) => cx.state.message(cx.store, &next.place_in(queue))?.map(|next| next.arrived_at),
                     None => None,
                 },
-                None if self.awaited.0.contains_key(&key) => self.next_waits_since(cx, key)?,
-                None => None,
+                None => self.next_waits_since(cx, key)?,
             };
             if let Some(since) = next_since.map(|next| next.max(since)).filter(has_lasted) {
                 return Ok(Some((message.id, key, since)));

@@ -143,7 +143,9 @@ impl Manager {
             self.find_capacity(cx, target.id, load)?;
         }
         let queue = record.id;
-        let moves = Removal { left: count.unwrap_or(u64::MAX), ..Removal::move_for(caller, fate, ranges) };
+        let has_letters = queue == QueueId::DEAD_LETTER || cx.state.dead_letter_queues().any(|other| other == queue);
+        let (left, returns_to) = (count.unwrap_or(u64::MAX), has_letters.then_some(target.id));
+        let moves = Removal { left, returns_to, ..Removal::move_for(caller, fate, ranges) };
         self.enqueue_removal(cx, name, queue, moves)
     }
 }

@@ -271,6 +271,7 @@ impl Manager {
         self.waiting.recheck_keys(queue);
         self.cursors.rewind(queue);
         self.peeks.recheck(queue);
+        done.returns_to.into_iter().for_each(|target| self.keys_reordered(target));
         if done.kind == Kind::Move || done.left == 0 {
             // Searches skipped the messages that the sweep has now left in place.
             self.ready.drop_window(queue);

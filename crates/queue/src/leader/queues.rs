@@ -473,6 +473,7 @@ pub(super) fn received(queue: &QueueName, key: MessageKey, reading: Reading) -> 
     let deliver_at = message.due_at();
     let topic = message.more.as_ref().and_then(|more| Some(Box::new(more.copied.as_ref()?.topic.clone())));
     let journaled = message.more.as_ref().and_then(|more| Some((more.received_at?, more.transaction.clone()?)));
+    let old_rank = message.more.as_ref().and_then(|more| more.left.as_ref()).map_or(0, |left| left.rank);
     let class = message.class();
     let (order_key, options) = message.more.map_or((None, None), |mut more| {
         more.options.await_reached = false;
@@ -510,6 +511,7 @@ pub(super) fn received(queue: &QueueName, key: MessageKey, reading: Reading) -> 
         deliveries: 0,
         maybe_redelivered: false,
         follows: None,
+        old_rank,
         retry: None,
     }
 }

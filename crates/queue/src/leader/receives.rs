@@ -106,7 +106,7 @@ impl Manager {
     fn is_searching_for(&self, cx: &StepContext<'_>, waiter: &Waiter) -> bool {
         match &waiter.selector {
             _ if self.failing.backoff(waiter.queue).is_some() || cx.state.is_indexing(waiter.queue) => true,
-            _ if self.replaying.contains(&waiter.queue) => false,
+            _ if self.replaying.contains(&waiter.queue) || self.removals.returns_to(waiter.queue) => false,
             Some(selector) => self.cursors.get(waiter.queue, selector).is_some_and(|cursor| cursor.is_searching),
             None => self.ready.get(waiter.queue).is_some_and(|window| window.unfinished || window.awaits_key),
         }

@@ -33,6 +33,8 @@ pub(super) struct Removal {
     /// The number of messages that may still be removed.
     pub left: u64,
     pub running: bool,
+    /// The queue to which dead letters return. Its receives wait for the last step (Q72).
+    pub returns_to: Option<QueueId>,
     /// Why the removal ended early.
     pub refused: Option<Refused>,
 }
@@ -63,6 +65,7 @@ impl Removal {
             behind_locks: 0,
             left: u64::MAX,
             running: false,
+            returns_to: None,
             refused: None,
         }
     }
@@ -110,6 +113,11 @@ impl Removals {
     /// Whether the queue has a pending delete.
     pub fn deletes(&self, queue: QueueId) -> bool {
         self.wait_lists.get(&queue).into_iter().flatten().any(|removal| removal.kind == Kind::Delete)
+    }
+
+    /// Whether a running move returns dead letters to the queue.
+    pub fn returns_to(&self, queue: QueueId) -> bool {
+        self.wait_lists.values().filter_map(VecDeque::front).any(|removal| removal.returns_to == Some(queue))
     }
 
     /// Whether a running sweep is about to remove this message, which makes it unavailable to other operations.

@@ -527,6 +527,8 @@ pub struct Received {
     pub retry: Option<Box<Retry>>,
     /// In a peek, the message before this one in its key, if their priorities may list them in another order.
     pub follows: Option<Box<MessageKey>>,
+    /// The rank with which a dead letter returns (Q72), or 0.
+    pub old_rank: u64,
 }
 
 /// A queue as `queue show` prints it.

@@ -103,7 +103,7 @@ impl Manager {
                     let cause = match cx.state.holder(&key) {
                         Some(xid) => format!("its transaction {} is in doubt", super::senders::shown(xid)),
                         None if self.returned.of(&key).postponements > 0 => POSTPONED.to_owned(),
-                        None => "it has not been processed again".to_owned(),
+                        None => self.returned.error(self.returned.of(&key)).unwrap_or("it has returned").to_owned(),
                     };
                     Finding { message: Some((id, key)), error: format!("others wait for a message: {cause}"), since }
                 }));

@@ -180,7 +180,7 @@ fn of_stall(Stall { report, .. }: &Stall) -> (String, Health) {
     let leader::StallReport { queue, error, messages, .. } = report;
     let problem = match messages.first() {
         Some((id, _)) => {
-            format!("message {id} keeps failing: {error:?}; if it is at fault, run: handfast queue reject {queue}")
+            format!("message {id} is not processed: {error:?}; if it is at fault, run: handfast queue reject {queue}")
         }
         None => format!("its messages keep failing: {error:?}; to stop that, run: handfast queue pause {queue}"),
     };

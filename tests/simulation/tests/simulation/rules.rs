@@ -445,6 +445,17 @@ const RULES: &[(&str, &str, &[&str])] = &[
         "a worker that prefetches passes the second message of every key",
         &["crates/queue/tests/queue/leader/scenarios.rs::every_scenario_gives_its_trace"],
     ),
+    (
+        "Q72",
+        "a letter that has died twice follows its successors",
+        &["tests/e2e/cli/dead_letter.rs::q72_a_running_consumer_gets_many_returned_letters_in_order"],
+    ),
+    ("Q75", "it ends with a backlog", &["clients/conformance/workers/checks.py::outlasts_retry"]),
+    (
+        "Q76",
+        "a worker that is restarted within its lease passes the message at which it was killed",
+        &["tests/e2e/http/leases.rs::q76_a_restarted_consumer_waits_for_the_message_of_its_predecessor"],
+    ),
     ("Q31", "a few bad messages stop all workers", &["all-await-failed"]),
     ("Q17", "the second message of a key finds nothing in front of it", &["passes-retrying-key"]),
     ("Q18", "the first message is dead-lettered, and its key stands still forever", &["stalls-key"]),

@@ -176,6 +176,7 @@ pub fn encode_received(received: Received) -> v1::Received {
         maybe_redelivered,
         retry,
         follows,
+        old_rank,
     } = received;
     let (received_at_ms, transaction) =
         journaled.map(|(at, transaction)| (Some(at.0), transaction)).unwrap_or_default();
@@ -197,6 +198,7 @@ pub fn encode_received(received: Received) -> v1::Received {
         maybe_redelivered,
         retry: retry.map(|retry| Box::new(encode_retry(*retry))),
         follows: follows.map(|key| Box::new(encode_key(*key))),
+        old_rank,
         begun: None,
         held_by: held_by.map(|xid| xid.to_string()).unwrap_or_default(),
         deliver_at_ms: deliver_at.map(|at| at.0),

@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: 80c4aac51b13b2b7507bc151b76334173522eedc01adb38633d20fea2b6a69fb
+// Digest of its definitions: 373fc7ce0c87908fa7cd526c7a77285f5cafc062eb940ceedc77444987c674db
 package handfast;
 
 /** The fields of the protocol's messages, and the values of its enums. */
@@ -586,6 +586,7 @@ final class Wire {
         Field.Flag MAYBE_REDELIVERED = new Field.Flag(24);
         Field.Message RETRY = new Field.Message(25);
         Field.Message FOLLOWS = new Field.Message(26);
+        Field.Number OLD_RANK = new Field.Number(27);
     }
 
     interface NoMessage {
