@@ -143,7 +143,7 @@ impl<R: BufRead> Iterator for Messages<R> {
 /// that a peek has listed ahead of its key (Q70).
 fn checked_key(text: &[u8], line: u64) -> Result<Option<String>, ImportError> {
     let members: Members<'_> = serde_json::from_slice(text).map_err(|cause| ImportError::NotMessage { line, cause })?;
-    if members.get("follows").is_some() {
+    if members.contains_key("follows") {
         return Err(ImportError::AheadOfKey { line });
     }
     let is_known = |name: &str| SENT_MEMBERS.contains(&name) || HISTORY_MEMBERS.contains(&name);
