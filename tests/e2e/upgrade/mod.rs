@@ -137,7 +137,8 @@ fn the_server_shows_what_the_old_program_showed() {
     for server in upgraded(Duration::ZERO) {
         let shown = fs::read(server.path("shown.json")).unwrap();
         for (line, old) in serde_json::from_slice::<BTreeMap<String, Value>>(&shown).unwrap() {
-            assert_includes(&json(&server, &line), &old, &line);
+            // Older programs listed every queue by position.
+            assert_includes(&json(&server, &line.replace("peek ", "peek --places ")), &old, &line);
         }
         assert_eq!(server.queue("defined")["max_attempts"], 4, "the definitions were applied again");
     }
