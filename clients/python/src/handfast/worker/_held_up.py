@@ -14,10 +14,10 @@ class HeldUp:
         self._message: tuple[str, str] | None = None
         self._since = 0.0
 
-    def note(self, queue: str, id: str) -> None:
+    def note(self, queue: str, message_id: str) -> None:
         """Raises if the same message has been noted for `HELD_UP_MAX` seconds."""
-        if self._message != (queue, id):
-            self._message, self._since = (queue, id), monotonic()
+        if self._message != (queue, message_id):
+            self._message, self._since = (queue, message_id), monotonic()
         elif monotonic() - self._since >= HELD_UP_MAX:
-            problem = f"message {id} has been held up for {HELD_UP_MAX:g} s"
+            problem = f"message {message_id} has been held up for {HELD_UP_MAX:g} s"
             raise HandfastError(f"{problem}; see: handfast queue show {queue}")
