@@ -72,8 +72,10 @@ mod tests {
         /// A message is a key, a priority level and its number. The first of each key may be locked.
         #[test]
         fn the_result_is_what_a_consumer_receives(sent in prop::collection::vec((0..3, 0..3), 0..20), locks: bool) {
-            let sent = Vec::from_iter(sent.into_iter().enumerate().map(|(number, (key, level))| ((level, number), key)));
-            let follows = |(place, key): ((i32, usize), i32)| sent[..place.1].iter().rfind(|it| it.1 == key).map(|it| it.0);
+            let sent = sent.into_iter().enumerate().map(|(number, (key, level))| ((level, number), key));
+            let sent = Vec::from_iter(sent);
+            let follows =
+                |(place, key): ((i32, usize), i32)| sent[..place.1].iter().rfind(|it| it.1 == key).map(|it| it.0);
             let mut left = BTreeMap::from_iter(sent.iter().map(|message| (message.0, follows(*message))));
             let is_shown = |follows: Option<_>| follows.is_some() || !locks;
 
@@ -84,7 +86,9 @@ mod tests {
             printed.extend(order.finish());
 
             let mut received = Vec::new();
-            while let Some((&place, &follows)) = left.iter().find(|(_, it)| it.is_none_or(|it| !left.contains_key(&it))) {
+            while let Some((&place, &follows)) =
+                left.iter().find(|(_, it)| it.is_none_or(|it| !left.contains_key(&it)))
+            {
                 left.remove(&place);
                 received.extend(is_shown(follows).then_some(place));
             }

@@ -20,9 +20,9 @@ const PAGE: u32 = 100;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Prints the messages that are available to receive, in the order of delivery, or by position with --places, --after or \
---before. Messages locked by a transaction are omitted unless you pass --held. With --wait, the exit code is 3 if no message arrives. A message that cannot be verified or \
-decrypted is named on standard error, and makes the exit code 1. The last error and the next try of a message \
-that has failed also go to standard error.
+--before. Messages locked by a transaction are omitted unless you pass --held. With --wait, the exit code is 3 if no \
+message arrives. A message that cannot be verified or decrypted is named on standard error, and makes the exit code 1. \
+The last error and the next try of a message that has failed also go to standard error.
 
 Examples:
   handfast peek orders --count 5

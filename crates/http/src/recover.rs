@@ -1,5 +1,5 @@
-//! Keeps the order for a lone consumer that restarts. HTTP has no connection whose end shows a crash, so the messages of
-//! its last transaction are still locked, and a receive would pass them (Q76).
+//! Keeps the order for a lone consumer that restarts. HTTP has no connection whose end shows a crash, so the messages
+//! of its last transaction are still locked, and a receive would pass them (Q76).
 
 use axum::extract::State;
 use axum::http::StatusCode;

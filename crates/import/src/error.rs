@@ -43,8 +43,8 @@ pub enum ImportError {
     #[error("line {line}: unknown message field {name:?}; the supported fields are {}", SENT_MEMBERS.join(", "))]
     UnknownMember { line: u64, name: String },
     #[error(
-        "line {line}: the peek has listed this message before an earlier one of its key, so the copy would reorder them; \
-         use the output of `handfast peek QUEUE --output json`, without --places, --after and --before"
+        "line {line}: the peek has listed this message before an earlier one of its key, so the copy would reorder \
+         them; use the output of `handfast peek QUEUE --output json`, without --places, --after and --before"
     )]
     AheadOfKey { line: u64 },
     #[error("line {line}: {cause}")]

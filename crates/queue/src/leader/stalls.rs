@@ -61,7 +61,8 @@ impl Manager {
         }
         let mut stalls = Vec::new();
         let waiting = cx.state.pending().waiting().iter().map(|(queue, _)| queue);
-        let held = cx.state.held_keys().map(|key| key.queue).chain(waiting);
+        let in_doubt = self.failures.in_doubt.iter().map(|place| place.queue);
+        let held = cx.state.held_keys().map(|key| key.queue).chain(waiting).chain(in_doubt);
         for queue in self.stalls.keys().copied().chain(self.failing.queues()).chain(held).collect::<BTreeSet<_>>() {
             stalls.extend(self.ongoing_stall(cx, queue)?);
         }
