@@ -202,7 +202,8 @@ impl Manager {
                 },
                 Some((key, until, hash)) => {
                     from.sequence = key.sequence + 1;
-                    if until > cx.now {
+                    // A receive by position ignores the delay, and its branch may then have the rest of the key.
+                    if until > cx.now && (hash.is_none() || self.is_free(cx, &key)) {
                         return Ok(Step::Found(key, Match::Delayed(until)));
                     }
                     if self.passed.contains(&key) && (!search.in_order || hash.is_some()) {
