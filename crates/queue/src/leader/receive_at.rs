@@ -42,7 +42,12 @@ impl Manager {
         let Some(message) = message.filter(|_| self.is_free(cx, &key)) else {
             return Err(RequestRefused::NotAt { name: name.clone(), key }.into());
         };
-        if let Some(of) = cx.state.key_hash(&key, &message).map(|hash| QueueKey { queue: record.id, hash })
+        let hash = cx.state.key_hash(&key, &message);
+        // A key from below level 33 cannot be locked before its message is indexed (Q71).
+        if hash.is_none() && cx.state.is_indexing(record.id) && message.key_under(Order::Queue).is_some() {
+            return Err(RequestRefused::BehindKey { name: name.clone(), key }.into());
+        }
+        if let Some(of) = hash.map(|hash| QueueKey { queue: record.id, hash })
             && (self.is_key_held(cx, of, Some(id))
                 || record.order() == Order::Strict && self.next_of_key(cx, Some(id), of)? != Some(key))
         {
