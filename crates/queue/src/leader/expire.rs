@@ -9,6 +9,7 @@ use handfast_store::StoreError;
 
 use super::Manager;
 use super::context::StepContext;
+use super::event::earlier;
 use super::in_flight::Continuation;
 use super::limits::{EXPIRY_NOTICE, EXPIRY_RETRY, REMOVE_BATCH};
 use super::locks::Owner;
@@ -32,8 +33,8 @@ impl Manager {
             return Ok(());
         }
         if due.is_empty() {
-            let next = cx.state.next_expiry(cx.store)?;
-            self.expiry.end(next.map(|at| if at > cx.now { at } else { cx.now.after(EXPIRY_RETRY) }));
+            let retry = (found > 0).then(|| cx.now.after(EXPIRY_RETRY));
+            self.expiry.end(earlier(retry, cx.state.next_expiry_after(cx.store, Some(cx.now))?));
             return Ok(());
         }
         due.truncate(REMOVE_BATCH);

@@ -230,10 +230,19 @@ impl State {
 
     /// The time at which [`State::due`] will find the next message.
     pub fn next_expiry(&self, store: &dyn Store) -> Result<Option<Timestamp>, StoreError> {
+        self.next_expiry_after(store, None)
+    }
+
+    /// Like [`State::next_expiry`], without the messages that are due at `after` already.
+    pub(crate) fn next_expiry_after(
+        &self,
+        store: &dyn Store,
+        after: Option<Timestamp>,
+    ) -> Result<Option<Timestamp>, StoreError> {
         let mut next = None;
         self.visit_expiry(store, &mut |time, _| {
-            next = Some(time);
-            ControlFlow::Break(())
+            next = Some(time).filter(|_| Some(time) > after);
+            if next.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
         Ok(next)
     }

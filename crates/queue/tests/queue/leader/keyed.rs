@@ -320,11 +320,6 @@ impl Oracle {
         if self.world.in_flight() > 0 || self.world.manager.next_tick().is_some_and(|at| at <= self.world.now) {
             return;
         }
-        // Behind an expired message that a branch holds, the leader looks for the ends of delays only once a second.
-        let has_expired = |message: &StoredMessage| message.expires_at().is_some_and(|at| at <= self.world.now);
-        if self.messages().iter().any(|(place, message)| has_expired(message) && self.holder(place).is_some()) {
-            return;
-        }
         let mut in_order = BTreeSet::new();
         for (xid, choice) in self.waiting.values().filter(|(xid, choice)| !self.available(xid, *choice).is_empty()) {
             let may_wait = self.world.state.order_of(self.queue) == Order::Queue && !matches!(choice, Choice::Key(_));
