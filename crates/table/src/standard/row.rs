@@ -167,6 +167,10 @@ fn headers(json: &[u8]) -> Result<Vec<(String, Bytes)>, String> {
     if json.len() > 8 * EXTENSION_BYTES_MAX {
         return Err(format!("have over {EXTENSION_BYTES_MAX} bytes"));
     }
+    // PHP encodes an empty map as an array.
+    if serde_json::from_slice::<[(); 0]>(json).is_ok() {
+        return Ok(Vec::new());
+    }
     let object: Option<Map<String, Value>> = serde_json::from_slice(json).map_err(|_| "are no JSON object")?;
     let (mut headers, mut types) = (Vec::new(), Map::new());
     for (name, value) in object.into_iter().flatten().filter(|(name, _)| name != OUTBOX_ID_HEADER) {
@@ -210,6 +214,12 @@ mod tests {
             ["handfast-outbox-id=r", "a=x", "b=1.50", "d=[true]", r#"handfast-types={"b":"numeric-string"}"#];
         assert_eq!(headers_of(&outgoing), expected);
         assert_eq!((outgoing.send_at, outgoing.order_key, outgoing.fault), (Some(Timestamp(13)), None, None));
+    }
+
+    #[test]
+    fn an_empty_array_is_no_headers() {
+        let outgoing = row(&[("id", "r"), ("headers", "[ ]")]).outgoing();
+        assert_eq!((headers_of(&outgoing), outgoing.fault), (vec!["handfast-outbox-id=r".to_owned()], None));
     }
 
     #[test]

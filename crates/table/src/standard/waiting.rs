@@ -23,7 +23,7 @@ pub struct Waiting {
     rows: BTreeSet<i128>,
     /// Why the oldest rows wait, by their positions. A queue has only its first row here.
     causes: BTreeMap<i128, String>,
-    /// When the last row began to wait, and when the server was last asked about the queues.
+    /// When the first row began to wait, and when the server was last asked about the queues.
     times: Option<(Instant, Instant)>,
 }
 
@@ -66,7 +66,7 @@ impl Waiting {
         if self.causes.len() > CAUSES_MAX {
             self.causes.pop_last();
         }
-        self.times = Some((Instant::now(), Instant::now()));
+        self.times.get_or_insert((Instant::now(), Instant::now()));
     }
 
     /// Whether the row must wait. Call it in the order of the rows, because one for several queues holds up all.
@@ -122,6 +122,17 @@ async fn has_room(handfast: &Handfast, queues: &[QueueName]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_new_cause_does_not_put_off_the_retry_of_older_ones() {
+        let row = |route: &str| Listed { position: 1, size: 0, mark: Vec::new(), route: route.to_owned() };
+        let mut waiting = Waiting::default();
+        waiting.add_queue(&row("orders"), "full");
+        let first = waiting.times.unwrap();
+        std::thread::sleep(Duration::from_millis(1));
+        waiting.add_queue(&row("reply-1"), "missing");
+        assert_eq!(waiting.times, Some(first));
+    }
 
     #[test]
     fn o4_no_row_passes_an_earlier_one_of_its_queue_under_any_name() {
