@@ -78,6 +78,9 @@ impl Table {
         listed: &[Field],
     ) -> Result<(Vec<Field>, Vec<NamedFields>), Failure> {
         let branch = self.join(transaction).await?;
+        if database_of(branch.resource()).dialect() == Dialect::Postgres {
+            branch.select(&limit_idle_time()).await.map_err(|error| self.outbox.refused(&error))?;
+        }
         let locked = branch.select(&self.queries.lock(listed)).await.map_err(|error| self.outbox.refused(&error))?;
         let (keys, rows): (Vec<_>, Vec<_>) = locked.into_iter().map(rows::split).unzip();
         // No index makes the key of a partitioned table unique, and a row that was not listed would overtake others.
@@ -157,6 +160,14 @@ impl Table {
         }
         Ok(())
     }
+}
+
+/// Makes PostgreSQL free the locks of a batch whose process has frozen, once a running one would have given up.
+fn limit_idle_time() -> String {
+    let (setting, seconds) = ("'idle_in_transaction_session_timeout'", STEP_WITHIN.as_secs());
+    format!(
+        "SELECT pg_catalog.set_config({setting}, '{seconds}s', true) WHERE pg_catalog.current_setting({setting}) = '0'"
+    )
 }
 
 /// The server's outbox names a key as a number, which PostgreSQL returns as a text.

@@ -29,6 +29,20 @@ fn rows_of_sqlite() {
     run_all(Kind::Sqlite, &[]);
 }
 
+/// PostgreSQL then frees the rows of a leader that has frozen.
+#[test]
+fn a_batch_limits_its_idle_time_at_postgres() {
+    let shop = drained(Kind::Postgres, &[]);
+    shop.sql(&format!(
+        "create table limited (); create function note() returns trigger language plpgsql as $$ begin \
+         insert into limited select where current_setting('idle_in_transaction_session_timeout') = '45s'; \
+         return old; end $$; create trigger note before delete on {TABLE} for each row execute function note()"
+    ));
+    insert(&shop, &[("orders", "lamp")]);
+    assert_eq!(take(&shop.server, "orders", 1), ["lamp"]);
+    assert_eq!(shop.rows_in("limited"), 1);
+}
+
 fn run_all(kind: Kind, flags: &[&str]) {
     let shop = drained(kind, flags);
     each_column_becomes_a_property(&shop, kind);
