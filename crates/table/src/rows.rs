@@ -51,23 +51,14 @@ pub fn split(row: NamedFields) -> (Field, NamedFields) {
     (fields.next().map_or(Field::Null, |(_, key)| key), fields.collect())
 }
 
-/// Listed rows that are equal in `order`, so that only their random keys order them.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Tie {
-    AcrossOrderKeys,
-    /// The column of the order key is equal too, or there is none.
-    WithinOrderKey,
-}
-
-/// Returns the worst tie in a listing, whose rows have a key, a size, an order key and the columns of `order`.
-pub fn find_tie(listed: &[NamedFields], kind: ColumnKind) -> Option<Tie> {
-    let tie = |run: &[NamedFields]| {
+/// Whether only their random keys order two rows of one order key, or of none. The rows have a key, a size, an order
+/// key and the columns of `order`.
+pub fn has_tie(listed: &[NamedFields], kind: ColumnKind) -> bool {
+    listed.chunk_by(|one, other| one[3..] == other[3..]).any(|run| {
         let has_random_key = |row: &NamedFields| is_random(&row[0].1, kind) || are_unrelated(&run[0][0].1, &row[0].1);
         let repeats_order_key = |index: usize| run[..index].iter().any(|earlier| earlier[2].1 == run[index][2].1);
-        (run.len() > 1 && run.iter().any(has_random_key))
-            .then(|| if (1..run.len()).any(repeats_order_key) { Tie::WithinOrderKey } else { Tie::AcrossOrderKeys })
-    };
-    listed.chunk_by(|one, other| one[3..] == other[3..]).filter_map(tie).max()
+        run.len() > 1 && run.iter().any(has_random_key) && (1..run.len()).any(repeats_order_key)
+    })
 }
 
 /// Whether a key is a UUID, or another value of 128 bits, that does not sort by the time at which it was made.
@@ -209,13 +200,13 @@ mod tests {
         let tie = |rows: &[[&str; 3]]| {
             let field = |text: &str| (Default::default(), Field::Text(text.to_owned()));
             let listed = rows.iter().map(|&[key, customer, time]| [key, "0", customer, time].map(field).to_vec());
-            find_tie(&listed.collect::<Vec<_>>(), ColumnKind::Other)
+            has_tie(&listed.collect::<Vec<_>>(), ColumnKind::Other)
         };
         let [a, b, c] = &["a", "b", "c"].map(|digit| digit.repeat(32));
-        assert_eq!(tie(&[[a, "x", "1"], [b, "y", "1"], [c, "x", "1"]]), Some(Tie::WithinOrderKey));
-        assert_eq!(tie(&[[a, "x", "1"], [b, "y", "1"], [c, "x", "2"]]), Some(Tie::AcrossOrderKeys));
-        assert_eq!(tie(&[[a, "x", "1"], [b, "x", "2"]]), None);
-        assert_eq!(tie(&[["8", "x", "1"], ["9", "x", "1"]]), None);
+        assert!(tie(&[[a, "x", "1"], [b, "y", "1"], [c, "x", "1"]]));
+        assert!(!tie(&[[a, "x", "1"], [b, "y", "1"], [c, "x", "2"]]));
+        assert!(!tie(&[[a, "x", "1"], [b, "x", "2"]]));
+        assert!(!tie(&[["8", "x", "1"], ["9", "x", "1"]]));
     }
 
     #[test]

@@ -81,9 +81,11 @@ fn a_bad_schedule_is_refused_with_its_line() {
 }
 
 #[test]
-fn a_schedule_logs_its_next_ticks_and_another_meaning() {
+fn a_schedule_logs_its_next_ticks_and_has_one_meaning() {
     let server = Server::start().with_queues(&["reports"]);
     let run = Run::of(schedule(&server, "cron = '0 15 10 ? * 2'").arg("--until-empty"));
-    assert!(run.code == Some(0) && run.stderr.contains("\"0 15 10 ? * MON\" for what Quartz does"), "{run:?}");
+    assert!(run.code == Some(1) && run.stderr.contains("\"0 15 10 ? * MON\" for what Quartz does"), "{run:?}");
+    let run = Run::of(schedule(&server, "cron = '0 15 10 ? * TUE'").arg("--until-empty"));
+    assert_eq!(run.code, Some(0), "{run:?}");
     assert_eq!(["Tuesday", "T10:15:00+00:00"].map(|text| run.stderr.matches(text).count()), [3, 3], "{run:?}");
 }

@@ -50,6 +50,7 @@ fn a_request_has_the_body_the_id_and_the_properties_but_no_header_of_the_senders
     head.sort();
     let expected = [
         "POST /hooks/hunter2?a=b HTTP/1.1",
+        "accept: application/json, */*;q=0.1",
         "authorization: Bearer hunter3",
         "content-length: 3",
         "content-type: text/plain",

@@ -122,6 +122,10 @@ impl SendTo {
             parse_field(text).ok_or_else(|| SettingError::at(key, what))
         });
         let keys = SendKeys::new("send", [&content.sign, &content.encrypt_to], context)?;
+        if let Some(key) = content.key.as_ref().filter(|_| context.decrypt.is_some() && keys.encrypt_to.is_some()) {
+            let what = "order keys are not encrypted, so this would reveal a field of each body; remove key";
+            return Err(SettingError::at(key, what));
+        }
         Ok(SendTo { queues, key: key.transpose()?, keys })
     }
 }

@@ -82,6 +82,10 @@ fn errors_name_their_line() {
             "a.toml:3: the trigger decrypts, so [reply] needs encrypt_to",
         ),
         ("queue = 'a'\n[decrypt]\nkeys = ['a.key']\n[send]\nqueue = 'b'", "a.toml:3: the trigger decrypts, so [send]"),
+        (
+            "queue = 'a'\n[decrypt]\nkeys = ['a.key']\n[send]\nqueue = 'b'\nencrypt_to = 'b.pub'\nkey = ':id'",
+            "a.toml:7: order keys are not encrypted",
+        ),
         ("queue = 'a'\n[verify]\nsigned_for = ''", "a.toml:3: a queue name is"),
         ("queue = 'a'\n[move]\nqueue = 'b'\nkey = ':c'", "a.toml:4: unknown field `key`, expected `queue`"),
         ("queue = 'a'\n[send]\nqueue = 'b'\nkey = 'c'", "a.toml:4: key \"c\" is not a field of the message; write"),

@@ -13,7 +13,7 @@ use handfast_connector::{
 };
 use handfast_outbound::{Connection, read_body};
 use handfast_protocol::TRACE_HEADERS;
-use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue, USER_AGENT};
+use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue, USER_AGENT};
 use hyper::{Method, Request, StatusCode, Uri};
 use serde::Deserialize;
 use tokio::time::timeout;
@@ -76,6 +76,8 @@ impl Section {
         });
         let mut headers = HeaderMap::from_iter([
             (USER_AGENT, HeaderValue::from_static(concat!("handfast/", env!("CARGO_PKG_VERSION")))),
+            // Frameworks such as Laravel otherwise answer an invalid body with a redirect, as they do to a browser.
+            (ACCEPT, HeaderValue::from_static("application/json, */*;q=0.1")),
             (CONTENT_TYPE, content_type.transpose()?.unwrap_or(HeaderValue::from_static("application/json"))),
         ]);
         let own = OwnHeaders::new(&self.headers, &self.headers_env, &endpoint, token_env.or(token_file).is_some())?;

@@ -38,9 +38,6 @@ async fn work(handfast: &Handfast, actions: Actions, opener: &Opener) -> Result<
     let (verifies, decrypts) = (opener.verifies(), opener.decrypts());
     database.iter_mut().for_each(|database| database.hides_errors = decrypts);
     let (protection, reply_protection) = (protection(&send_keys)?, protection(&reply_keys)?);
-    if let Some(key) = send_key.as_ref().filter(|_| decrypts && protection.encrypt_to.is_some()) {
-        eprintln!("warning: keys are not encrypted, so the server can read the {key} of each message");
-    }
     if send_key.is_some() {
         handfast.check_order_keys().await?;
     }

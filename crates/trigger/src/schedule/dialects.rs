@@ -5,7 +5,7 @@ const WEEKDAYS: [&str; 7] = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
 /// The days of a month on which a weekday occurs for the first to the fifth time.
 const WEEKS: [&str; 5] = ["1-7", "8-14", "15-21", "22-28", "29-31"];
 
-/// Returns a warning with the unambiguous spellings of a valid expression. Both programs need six fields.
+/// Returns a refusal with the unambiguous spellings of a valid expression. Both programs need six fields.
 pub fn ambiguity(text: &str) -> Option<String> {
     let [second, minute, hour, day, month, weekday] = Vec::from_iter(text.split(' '))[..] else { return None };
     let with = |day: &str, weekday: &str| format!("\"{second} {minute} {hour} {day} {month} {weekday}\"");

@@ -29,7 +29,7 @@ impl ScheduleSection {
             return Err(SettingError::at(&self.cron, "cron matches no date; check its day and month"));
         }
         if let Some(ambiguity) = ambiguity(&ticks.expression.text) {
-            tracing::warn!("{ticks} is ambiguous: {ambiguity}");
+            return Err(SettingError::at(&self.cron, format!("cron is ambiguous: {ambiguity}")));
         }
         // A copy of the file with other line ends is the same schedule.
         let body = &*self.body.as_ref().map_or("{}", |body| body.get_ref()).replace("\r\n", "\n");

@@ -1,14 +1,13 @@
 //! The loop that empties an outbox table. It keeps no cursor, because a row with a lower key may commit later.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use handfast_client::{CommitOutcome, Message, Transaction};
 use handfast_connector::{Backoff, Guarantee, Run, Stopped, TransactionalSource, async_trait};
 use handfast_db::{Field, NamedFields};
 use handfast_table::limits::{BATCH_BYTES, BATCH_ROWS};
-use handfast_table::rows::{self, Tie, Unsendable};
-use handfast_table::{Failure, Layout, Outbox, Property, Table, commit, in_time, roll_back};
+use handfast_table::rows::{self, Unsendable};
+use handfast_table::{Failure, Layout, Outbox, Table, commit, in_time, roll_back};
 use tokio::time::sleep;
 
 use crate::runner::{InDoubtCheck, PAUSE_MAX};
@@ -23,8 +22,6 @@ pub struct TableSource {
     /// The most rows of the next batch. It halves after a failed send, and doubles after a commit.
     limit: usize,
     in_doubt: InDoubtCheck,
-    /// The warnings that have been logged.
-    warnings: BTreeSet<String>,
 }
 
 #[async_trait]
@@ -67,7 +64,7 @@ impl TransactionalSource for TableSource {
 impl TableSource {
     pub fn new(outbox: Outbox, every: Duration, destination: Destination) -> TableSource {
         let in_doubt = InDoubtCheck::default();
-        TableSource { outbox, every, destination, limit: BATCH_ROWS, in_doubt, warnings: BTreeSet::new() }
+        TableSource { outbox, every, destination, limit: BATCH_ROWS, in_doubt }
     }
 
     /// Moves one batch, or returns true if the table is empty. If the database may have failed, `kept` is left empty,
@@ -79,11 +76,11 @@ impl TableSource {
         };
         // One more row shows a tie with the next batch.
         let mut listed = table.list(run, self.limit + 1).await?;
-        let tie = rows::find_tie(&listed, table.layout.key.kind);
+        let has_tie = rows::has_tie(&listed, table.layout.key.kind);
         listed.truncate(self.limit);
         let count = listed.len();
         let keys = rows::choose(listed).map_err(|row| self.outbox.unsendable(&row))?;
-        self.check_listing(&table.layout, &keys, tie)?;
+        self.check_listing(&table.layout, &keys, has_tie)?;
         if keys.len() < count {
             // The database measures each listed row, which is slow for large ones.
             self.limit = keys.len();
@@ -97,52 +94,35 @@ impl TableSource {
         done.map(|()| keys.is_empty())
     }
 
-    /// Reports a listing that may be incomplete, or not in the order in which its rows were inserted.
-    fn check_listing(&mut self, layout: &Layout, keys: &[Field], tie: Option<Tie>) -> Result<(), Failure> {
-        let Outbox { table, key, order, properties, .. } = &self.outbox;
-        let mut warn = |warning: String| {
-            if !self.warnings.contains(&warning) {
-                tracing::warn!("{warning}");
-                self.warnings.insert(warning);
-            }
-        };
+    /// Refuses a listing that may be incomplete, or not in the order in which its rows were inserted.
+    fn check_listing(&self, layout: &Layout, keys: &[Field], has_tie: bool) -> Result<(), Failure> {
+        let Outbox { table, key, order, .. } = &self.outbox;
         if layout.may_hide_rows {
-            warn(format!(
-                "{}: row-level security may hide rows of {} from the resource's user, and those are not sent; to send \
-                 all, give that user a policy with USING (true), or BYPASSRLS",
+            return Err(Failure::Stop(format!(
+                "{}: row-level security may hide rows of {} from the resource's user; give that user a policy with \
+                 USING (true), or BYPASSRLS; to send only some rows, add where",
                 table.place, table.value
-            ));
+            )));
         }
-        let has_order_key =
-            self.destination.has_key() || properties.iter().any(|(property, _)| *property == Property::OrderKey);
         let is_random = |key| rows::is_random(key, layout.key.kind) || rows::are_unrelated(&keys[0], key);
         let values = if keys.iter().any(is_random) {
             Some("random values")
         } else {
             rows::are_numbers_as_text(keys).then_some("numbers as text")
         };
-        if let Some(values) = values.filter(|_| order.is_empty()) {
-            let why = format!(
+        match (order.last(), values) {
+            (None, Some(values)) => Err(Failure::Stop(format!(
                 "{}: {} has {values}, which do not keep the rows in order; name a column that ascends, as in \
                  order = \"position\", or accept the order of the key with order = {1:?}",
                 key.place, key.value
-            );
-            if has_order_key {
-                return Err(Failure::Stop(why));
-            }
-            warn(why);
-        } else if let Some((tie, last)) = tie.zip(order.last()) {
-            let why = format!(
+            ))),
+            (Some(last), _) if has_tie => Err(Failure::Stop(format!(
                 "{}: several rows have the same {}, and the random values of {} do not keep them in order; order by \
                  a sequence, or accept this by ending the list with the key, as in order = [{1:?}, {2:?}]",
                 last.place, last.value, key.value
-            );
-            if has_order_key && tie == Tie::WithinOrderKey {
-                return Err(Failure::Stop(why));
-            }
-            warn(why);
+            ))),
+            _ => Ok(()),
         }
-        Ok(())
     }
 
     async fn begin(&self, run: &Run) -> Result<Transaction, Failure> {

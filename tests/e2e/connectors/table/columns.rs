@@ -71,5 +71,5 @@ fn postgres_has_large_objects_altered_columns_and_hidden_rows() {
     shop.server.run(&["resource", "add", "shop", "--database", &format!("postgres://clerk@{address}")]).done();
     shop.stops(&keys, "outbox.toml:3: row-level security hides all rows");
     shop.sql("create policy own on outbox to clerk using (id > 5)");
-    Trigger::start(&mut shop.trigger(&keys, "")).until_logged("row-level security may hide rows");
+    shop.stops(&keys, "outbox.toml:3: row-level security may hide rows");
 }

@@ -10,7 +10,7 @@ fn assert_cases(shop: &Shop, cases: &[Case<'_>]) {
     for (number, (key, body, rows, expected)) in cases.iter().enumerate() {
         let table = format!("case_{number}");
         shop.sql(&format!("create table {table} (id {key}, payload {body}); insert into {table} values {rows}"));
-        assert_eq!(shop.bodies(&payload_of(&table)), expected, "{key}, {body}");
+        assert_eq!(shop.bodies(&(payload_of(&table) + "\norder = 'id'")), expected, "{key}, {body}");
         assert_eq!(shop.rows_in(&table), 0);
     }
 }
