@@ -150,10 +150,10 @@ fn settings(
     findings.push(match is_on("full_page_writes")? {
         true => Finding::good("full_page_writes is on"),
         false if is_confirmed => Finding::good("full_page_writes is off"),
-        false => Finding::noted(
-            "full_page_writes is off, which is safe only on a file system that prevents partial page writes, such as \
-             ZFS",
-            "otherwise run ALTER SYSTEM SET full_page_writes = on; then SELECT pg_reload_conf()",
+        false => Finding::bad(
+            "full_page_writes is off: a power failure can corrupt committed rows",
+            "run ALTER SYSTEM SET full_page_writes = on; then SELECT pg_reload_conf(); if a file system such as ZFS \
+             prevents partial page writes, confirm that with --commits-are-durable",
         ),
     });
     let synchronous_commit: &str = row.try_get("synchronous_commit")?;

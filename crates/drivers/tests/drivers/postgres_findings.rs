@@ -65,6 +65,9 @@ async fn settings_that_lose_data_or_prevent_two_phase_are_named_with_the_remedy(
         "fsync is off: a power failure can lose committed transactions; run ALTER SYSTEM SET fsync = on; then SELECT \
          pg_reload_conf(); if a service such as Neon stores commits by other means, confirm that with \
          --commits-are-durable, or with ?commits-are-durable in the URL",
+        "full_page_writes is off: a power failure can corrupt committed rows; run ALTER SYSTEM SET full_page_writes = on; \
+         then SELECT pg_reload_conf(); if a file system such as ZFS prevents partial page writes, confirm that with \
+         --commits-are-durable",
         "max_prepared_transactions is 0: PostgreSQL refuses PREPARE TRANSACTION; run ALTER SYSTEM SET \
          max_prepared_transactions = 64, restart PostgreSQL, or add the resource without --two-phase",
     ];
@@ -72,7 +75,7 @@ async fn settings_that_lose_data_or_prevent_two_phase_are_named_with_the_remedy(
     let noted =
         "ok synchronous_commit is off by default; Handfast enables it for the commits that decide a transaction";
     assert!(words(&findings).contains(&noted.to_owned()), "{findings:?}");
-    assert_eq!(bad(&candidate(MARKER, &server.url()).await), expected[..1], "a marker needs no slots");
+    assert_eq!(bad(&candidate(MARKER, &server.url()).await), expected[..2], "a marker needs no slots");
 
     let error = drivers().install(TWO_PHASE, ledger(), &server.url(), IDENTITY).await.unwrap_err();
     assert_eq!(error.to_string(), format!("resource ledger cannot be added: {}", expected.join("; and ")));
@@ -90,19 +93,16 @@ async fn created_tables_are_reported_once() {
     assert_eq!(notes().await, Vec::<String>::new());
 }
 
-/// PostgreSQL's manual allows it on ZFS, and we cannot tell what is below the database.
 #[tokio::test]
 async fn what_can_be_right_is_noted_and_no_obstacle() {
-    let server = postgres(&[("full_page_writes", "off")]);
+    let server = postgres(&[]);
     server.psql("CREATE PUBLICATION everything FOR ALL TABLES").unwrap();
     let installed = drivers().install(MARKER, ledger(), &server.url(), IDENTITY).await.unwrap();
-    let note = "full_page_writes is off, which is safe only on a file system that prevents partial page writes, such as ZFS; \
-         otherwise run ALTER SYSTEM SET full_page_writes = on; then SELECT pg_reload_conf()";
     let publication = "publication everything is FOR ALL TABLES, so it also replicates the Handfast tables; if a subscriber is also \
          a registered resource, publish only the application's tables or schemas";
-    assert_eq!(installed.notes[1..], [note, publication]);
+    assert_eq!(installed.notes[1..], [publication]);
     let findings = drivers().test(Target::Registered(&installed.resource)).await;
-    assert!(words(&findings).contains(&format!("ok {note}")), "{findings:?}");
+    assert!(words(&findings).contains(&format!("ok {publication}")), "{findings:?}");
 }
 
 #[tokio::test]
