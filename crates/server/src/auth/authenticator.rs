@@ -21,6 +21,10 @@ use crate::rpc::session::Peer;
 use crate::runtime::core_thread::Core;
 use crate::runtime::wall_clock::CheckedClock;
 
+/// A request with one of these comes from a proxy's client, who must not have the proxy's place on this host (S3).
+const PROXY_HEADERS: [&str; 6] =
+    ["forwarded", "via", "x-forwarded-for", "x-forwarded-host", "x-forwarded-proto", "x-real-ip"];
+
 /// The kind of listener that accepted a connection. It determines whether credentials are required.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ListenerKind {
@@ -320,16 +324,17 @@ impl Authenticator {
     /// Authenticates a request without a token.
     fn admit(&self, connection_info: &ConnectionInfo, headers: &HeaderMap) -> Result<Principal, AuthError> {
         let (users, now) = (Arc::clone(&self.users.borrow()), self.clock.now());
+        let is_forwarded = PROXY_HEADERS.iter().any(|name| headers.contains_key(*name));
         let credential = match connection_info.listener_kind {
             // A local client that presents a key acts as that key's user.
             ListenerKind::Own if users.has_users() && headers.contains_key(header::AUTHORIZATION) => {
                 shown(&users, connection_info, headers, now)?
             }
-            ListenerKind::Own => Credential::Own,
+            ListenerKind::Own if !is_forwarded => Credential::Own,
             _ if self.expects_users && !users.has_users() => return Err(AuthError::AwaitsUsers),
-            ListenerKind::Loopback if !users.has_users() => Credential::Open,
-            ListenerKind::Network if !users.has_users() => return Err(AuthError::NoUsers),
-            ListenerKind::Loopback | ListenerKind::Network => shown(&users, connection_info, headers, now)?,
+            ListenerKind::Loopback if !users.has_users() && !is_forwarded => Credential::Open,
+            _ if !users.has_users() => return Err(AuthError::NoUsers),
+            _ => shown(&users, connection_info, headers, now)?,
         };
         let (user, _) = holds(&users, &credential, now).ok_or_else(|| wrong(&credential))?;
         Ok(Principal {
@@ -526,6 +531,23 @@ mod tests {
         world.apply(Command::RemoveKey { key: KeyHash(sha256(key.as_bytes())) });
         let nameless = || Err(AuthError::MissingCredentials);
         assert_eq!(listeners.map(|listener_kind| user(listener_kind, &none)), [administrator, nameless(), nameless()]);
+    }
+
+    #[test]
+    fn s3_the_client_of_a_proxy_always_needs_a_key() {
+        let (mut world, authenticator) = World::new();
+        let users = |mut headers: HeaderMap, name| {
+            headers.insert(name, HeaderValue::from_static("192.0.2.7"));
+            let user = |kind| authenticator.admit(&connection_info(kind), &headers).map(|principal| principal.user);
+            [ListenerKind::Own, ListenerKind::Loopback].map(user)
+        };
+        for name in ["forwarded", "x-forwarded-for", "x-real-ip"] {
+            assert_eq!(users(HeaderMap::new(), name), [Err(AuthError::NoUsers), Err(AuthError::NoUsers)]);
+        }
+        let shop = world.add("shop", "key", None);
+        let refused = || Err(AuthError::MissingCredentials);
+        assert_eq!(users(HeaderMap::new(), "via"), [refused(), refused()]);
+        assert_eq!(users(with("key"), "via"), [Ok(shop), Ok(shop)]);
     }
 
     #[test]
