@@ -73,7 +73,7 @@ msmq_guide() (
         echo 'queue.Send("two lamps");'
         echo 'Book(queue, new("shipments"), new SqliteConnection("Data Source=shop.db;Journal Mode=WAL"));'
     } >Program.cs
-    with_sqlite 'handfast queue purge orders; dotnet run | grep "order 17"; handfast receive shipments'
+    with_sqlite 'handfast queue purge orders --discard; dotnet run | grep "order 17"; handfast receive shipments'
 )
 
 # with_postgres VARIABLE COMMAND...: runs it beside a new PostgreSQL, whose URL is in this environment variable.

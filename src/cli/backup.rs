@@ -10,8 +10,9 @@ use handfast_protocol::show_byte_count;
 use serde_json::json;
 
 use super::archive_file::{ArchiveFile, prune};
+use super::destination::Destination;
 use super::output::{print_done, print_note};
-use super::platform::{IS_LINUX, path_at_server};
+use super::platform::{IS_LINUX, make_private, path_at_server};
 use super::progress::Transfer;
 use super::stop_signal::stop_signal;
 use super::{CommandError, Ended, Options, OutputFormat};
@@ -26,7 +27,7 @@ In a cluster, the member that you address makes the backup, whether it is the le
 directory of a single server.
 
 Examples:
-  handfast backup - | gzip > handfast.tar.gz
+  handfast backup - > handfast.tar
   handfast backup --archive /backups --keep 7
   handfast backup /var/lib/handfast/backup-1
   handfast --server http://127.0.0.1:1802 backup /var/lib/handfast/coordinator-backup-1")]
@@ -72,8 +73,15 @@ impl Args {
             return Err(CommandError::ArchiveUsage("standard output is a terminal; redirect it, or use --archive"));
         }
         let mut archive = options.connect_to_member().await?.begin_archive(self.with_ca).await?;
+        let (destination, target) = (Destination::of_stdout()?, Path::new("standard output"));
+        if let Destination::File(file) = &destination {
+            make_private(file).map_err(failed("restrict access to", target))?;
+        }
         // Unlike in other commands, a closed pipe is a failure.
-        copy(&mut archive, io::stdout(), Path::new("standard output")).await?;
+        copy(&mut archive, io::stdout(), target).await?;
+        if let Destination::File(file) = &destination {
+            file.sync_all().map_err(failed("write to", target))?;
+        }
         let record = confirm(archive, "-").await;
         print_note(&match options.output {
             OutputFormat::Json => json!(record).to_string(),

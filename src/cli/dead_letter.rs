@@ -84,6 +84,9 @@ enum Action {
         /// Group to delete, as listed by `handfast dead-letter groups`
         #[arg(long, value_name = "GROUP")]
         group: Option<String>,
+        /// Delete the group without asking
+        #[arg(long, conflicts_with = "id")]
+        yes: bool,
     },
 }
 
@@ -107,11 +110,14 @@ impl Args {
                 let which = if id.is_of_row() { String::new() } else { format!(" {id}") };
                 print_done(output, &DeadLettersDiscarded { discarded: 1 }, &format!("dead letter{which} discarded"))?;
             }
-            Action::Discard { group, .. } => {
+            Action::Discard { group, yes, .. } => {
                 let group = group.unwrap_or_default();
                 let found = handfast.dead_letter_groups().await?.groups.into_iter().find(|found| found.group == group);
-                if let Some(DeadLetterGroup { messages, .. }) = found {
-                    confirm(&format!("Permanently delete {} of group {group}?", dead_letters(messages)))?;
+                if let Some(DeadLetterGroup { messages, .. }) = found.filter(|_| !yes) {
+                    let question = format!("Permanently delete {} of group {group}?", dead_letters(messages));
+                    if !terminal::confirm(&question, "--yes")? {
+                        return Err(CommandError::NotConfirmed);
+                    }
                 }
                 let ended = handfast.discard_dead_letter_group(&group).await?;
                 let sentence = format!("{} discarded{}", dead_letters(ended.moved), remaining_note(ended));
@@ -138,11 +144,6 @@ impl Args {
         }
         Ok(Ended::Done)
     }
-}
-
-/// Asks for confirmation if there is a terminal.
-fn confirm(question: &str) -> Result<(), CommandError> {
-    if terminal::confirm(question)? { Ok(()) } else { Err(CommandError::NotConfirmed) }
 }
 
 fn dead_letters(number: u64) -> String {

@@ -10,13 +10,15 @@ use handfast_json::{DirectoryChanged, DirectoryRecord, InvitationRecord};
 use handfast_wire::wall_clock;
 
 use super::machine::machine_name;
-use super::output::{print_done, print_note, print_one};
+use super::output::{print_done, print_note, print_one, print_report};
 use super::remote::url;
 use super::send::prompt_for_input;
 use super::{CommandError, Ended, Options, OutputFormat};
 
 /// More of standard input is not read. It is several times the longest token.
 const TOKEN_INPUT_BYTES_MAX: u64 = 4 << 10;
+
+const TOKEN_VARIABLE: &str = "HANDFAST_DIRECTORY_TOKEN";
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -57,9 +59,8 @@ enum Action {
         /// URL of the founder, or of any other machine
         #[arg(value_parser = url)]
         url: String,
-        /// Token from `directory invite`, or - to read it from standard input. Other users of the host can see a token
-        /// on the command line
-        #[arg(long, env = "HANDFAST_DIRECTORY_TOKEN", hide_env_values = true, required_unless_present = "site")]
+        /// Read the token of `directory invite` from standard input, and not from HANDFAST_DIRECTORY_TOKEN
+        #[arg(long, value_name = "-")]
         token: Option<String>,
         /// Join this site without a token; only if the founder has no users and both servers listen on loopback
         #[arg(long, conflicts_with = "token")]
@@ -86,12 +87,12 @@ impl Args {
                 if output == OutputFormat::Text {
                     print_note(&format!("Run this on {name} before {}. It works once.", invitation.expires_at));
                 }
-                print_done(output, &InvitationRecord::new(name.as_str(), &invitation), &join_command(&invitation))?;
+                print_report(output, &InvitationRecord::new(name.as_str(), &invitation), &join_command(&invitation))?;
             }
             Action::Join { url, token, site } => {
                 let admission = match site {
                     Some(site) => Admission::Site(site),
-                    None => Admission::Token(read_token(&token.unwrap_or_default())?),
+                    None => Admission::Token(read_token(token.as_deref())?),
                 };
                 let notes = handfast.join_directory(&url, admission).await?;
                 let status = handfast.directory().await?;
@@ -132,13 +133,15 @@ fn print_changed(output: OutputFormat, changed: &DirectoryChanged, sentence: &st
 
 fn join_command(invitation: &Invitation) -> String {
     let url = invitation.url.replace('\'', r"'\''");
-    format!("handfast directory join '{url}' --token {}", invitation.token.reveal())
+    format!("export {TOKEN_VARIABLE}={}\nhandfast directory join '{url}'", invitation.token.reveal())
 }
 
-/// The token is checked here and not by the parser of the command line, whose error would repeat it.
-fn read_token(given: &str) -> Result<JoinToken, CommandError> {
-    if given != "-" {
-        return Ok(JoinToken::new(given)?);
+/// Other users of the host can read a command line, so a token is not taken from there.
+fn read_token(flag: Option<&str>) -> Result<JoinToken, CommandError> {
+    match (flag, std::env::var(TOKEN_VARIABLE)) {
+        (Some("-"), _) => {}
+        (None, Ok(token)) => return Ok(JoinToken::new(&token)?),
+        _ => return Err(CommandError::NoToken),
     }
     prompt_for_input("the token");
     let mut text = String::new();

@@ -1,13 +1,14 @@
 //! Configuration from environment variables. clap reads each flag's variable; this module treats empty variables as
 //! unset and reports unknown `HANDFAST_` variables.
 
+use clap::error::{ContextKind, ContextValue};
 use clap::{Arg, Command, CommandFactory, Parser};
 
 use super::{Cli, CommandError};
 
 const PREFIX: &str = "HANDFAST_";
 
-/// Variables without a flag: the client's API key, secret files, crash points, those that a trigger gives its
+/// Variables without a flag: the client's API key, a directory's token, secret files, crash points, those that a trigger gives its
 /// command, and those used by the project's tests and scripts.
 const NO_FLAGS: &[&str] = &[
     "HANDFAST_ATTEMPTS",
@@ -17,6 +18,7 @@ const NO_FLAGS: &[&str] = &[
     "HANDFAST_CLUSTER_FAULTS",
     "HANDFAST_CRASH_AT",
     "HANDFAST_DELIVERIES",
+    "HANDFAST_DIRECTORY_TOKEN",
     "HANDFAST_FIGURES_PERCENT",
     "HANDFAST_FUZZ_SECONDS",
     "HANDFAST_KEY",
@@ -39,8 +41,22 @@ const NO_FLAG_PREFIXES: [&str; 3] = ["HANDFAST_PAIRS_", "HANDFAST_PASSWORD_", "H
 
 /// Parses the command line and the environment. A usage error exits the process with code 2.
 pub fn parse<P: Parser>() -> P {
-    let matches = without_empty(P::command()).get_matches();
+    let matches = without_empty(P::command()).try_get_matches().unwrap_or_else(|error| without_passwords(error).exit());
     P::from_arg_matches(&matches).unwrap_or_else(|error| error.format(&mut P::command()).exit())
+}
+
+/// Masks the password of a URL that a usage error quotes. The URL may be invalid, so it is not parsed.
+fn without_passwords(mut error: clap::Error) -> clap::Error {
+    for kind in [ContextKind::InvalidValue, ContextKind::InvalidArg, ContextKind::InvalidSubcommand] {
+        if let Some(ContextValue::String(value)) = error.get(kind)
+            && let Some((credentials, host)) = value.rsplit_once('@')
+            && credentials.contains(':')
+        {
+            let masked = format!("***@{host}");
+            error.insert(kind, ContextValue::String(masked));
+        }
+    }
+    error
 }
 
 /// Detaches empty variables from their flags, because clap would treat them as values.

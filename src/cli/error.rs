@@ -148,6 +148,12 @@ pub enum CommandError {
     Unhealthy { address: String, reason: String },
     #[error("cancelled; nothing was removed")]
     NotConfirmed,
+    #[error("{question} There is no terminal to answer that; to confirm it, pass {flag}")]
+    NeedsFlag { question: String, flag: &'static str },
+    #[error("order keys are not encrypted, so --key-from would reveal a part of each body; name a key with --key")]
+    KeyFromEncrypted,
+    #[error("set HANDFAST_DIRECTORY_TOKEN, or pass --token - and paste the token; others can read a command line")]
+    NoToken,
     #[error("cannot read the input: {0}")]
     Input(io::Error),
     #[error("cannot open {path:?}: {cause}")]
@@ -190,6 +196,8 @@ impl CommandError {
             CommandError::Variable { .. }
             | CommandError::ReportDirectory { .. }
             | CommandError::NoDatabase
+            | CommandError::KeyFromEncrypted
+            | CommandError::NoToken
             | CommandError::ArchiveUsage(_)
             | CommandError::ArchiveIsDirectory { .. }
             | CommandError::NothingToSet { .. }

@@ -19,6 +19,7 @@ mod database;
 mod dead_letter;
 mod definitions;
 mod delivery_options;
+mod destination;
 mod directory;
 mod environment;
 mod error;

@@ -19,7 +19,7 @@ pub struct OdbcArgs {
     /// A dialect file of your own, which the server stores; needs an administrator
     #[arg(long, value_name = "FILE", conflicts_with = "dialect")]
     dialect_file: Option<PathBuf>,
-    /// Confirm that the database stores each commit before it answers: for PostgreSQL with fsync off, as at Neon, or
+    /// Confirm that the database stores each commit before it answers: for PostgreSQL with fsync or full_page_writes off, as at Neon, or
     /// an ODBC dialect that cannot check that
     #[arg(long, help_heading = None)]
     commits_are_durable: bool,

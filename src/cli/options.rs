@@ -16,13 +16,18 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 #[derive(Debug, Clone, clap::Args)]
 pub struct Options {
     /// URL of the server; for a cluster, list its members, as in https://alpha:1801,beta:1801,gamma:1801
-    #[arg(long, global = true, value_name = "URL", env = "HANDFAST_SERVER")]
+    #[arg(long, global = true, value_name = "URL", env = "HANDFAST_SERVER", hide_env_values = true, value_parser = server)]
     #[arg(default_value = "http://127.0.0.1:1801", help_heading = "Global options")]
     server: String,
     /// Output format
     #[arg(long, global = true, value_name = "FORMAT", value_enum, default_value_t = OutputFormat::Text)]
     #[arg(help_heading = "Global options")]
     pub output: OutputFormat,
+}
+
+/// Errors and logs quote the URL.
+fn server(url: &str) -> Result<String, &'static str> {
+    if url.contains('@') { Err("a server's URL has no user or key; set HANDFAST_KEY") } else { Ok(url.to_owned()) }
 }
 
 impl Options {
@@ -39,8 +44,7 @@ impl Options {
     /// The first `HOST:PORT` of the server's URL.
     pub(super) fn first_address(&self) -> &str {
         let list = self.server.split_once("://").map_or(self.server.as_str(), |(_, list)| list);
-        let first = list.split([',', '/', '#']).next().unwrap_or_default();
-        first.rsplit('@').next().unwrap_or_default()
+        list.split([',', '/', '#']).next().unwrap_or_default()
     }
 
     /// Retries `work` while the server is unavailable, for at most `patience`. Logs a warning on the first retry.

@@ -30,6 +30,31 @@ pub fn stdin_file() -> io::Result<File> {
     input.map(File::from)
 }
 
+/// Standard output as a separate file.
+pub fn stdout_file() -> io::Result<File> {
+    #[cfg(unix)]
+    let output = std::os::fd::AsFd::as_fd(&io::stdout()).try_clone_to_owned();
+    #[cfg(windows)]
+    let output = std::os::windows::io::AsHandle::as_handle(&io::stdout()).try_clone_to_owned();
+    output.map(File::from)
+}
+
+/// Lets only its owner read an open file. On Windows, it keeps the permissions of its directory.
+#[cfg_attr(windows, expect(unused_variables))]
+pub fn make_private(file: &File) -> io::Result<()> {
+    #[cfg(unix)]
+    {
+        use std::os::unix::fs::PermissionsExt;
+        // Under `sudo -u`, the file belongs to the user of the shell, who alone can change its mode.
+        if file.metadata()?.permissions().mode() & 0o077 != 0 {
+            let explain =
+                |error| io::Error::other(format!("{error}; create the file with umask 077, or use --archive"));
+            file.set_permissions(PermissionsExt::from_mode(0o600)).map_err(explain)?;
+        }
+    }
+    Ok(())
+}
+
 /// Creates a new file that only its owner may read. On Windows, it inherits the permissions of its directory.
 pub fn create_private(path: &Path) -> io::Result<File> {
     let mut options = File::options();

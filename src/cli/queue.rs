@@ -141,7 +141,7 @@ enum Action {
     },
     /// Permanently delete all messages in a queue
     ///
-    /// At a terminal, it first offers to dead-letter them, which you can undo.
+    /// Without a flag, it asks at a terminal, and first offers to dead-letter them, which you can undo.
     Purge {
         /// Name of the queue
         #[arg(value_parser = queue_to_read)]
@@ -149,6 +149,9 @@ enum Action {
         /// Dead-letter the messages instead of deleting them
         #[arg(long)]
         to_dead_letter: bool,
+        /// Permanently delete the messages without asking
+        #[arg(long, conflicts_with = "to_dead_letter")]
+        discard: bool,
     },
     /// Move messages to the end of another queue
     ///
@@ -239,8 +242,8 @@ impl Args {
                 let deleted = QueueDeleted { queue: queue.as_str(), deleted: true };
                 print_done(output, &deleted, &format!("queue {queue} deleted"))?;
             }
-            Action::Purge { queue, to_dead_letter } => {
-                let fate = if to_dead_letter { Fate::DeadLetter } else { confirm_purge(&handfast, &queue).await? };
+            Action::Purge { queue, to_dead_letter, discard } => {
+                let fate = confirm_purge(&handfast, &queue, to_dead_letter, discard).await?;
                 let QueuePurge { removed, on_their_way, .. } =
                     with_progress(&handfast, &queue, handfast.purge(queue.as_str(), fate)).await?;
                 let purged = QueuePurged { queue: queue.as_str(), removed, on_their_way };
@@ -299,21 +302,31 @@ async fn existing(handfast: &Handfast, queue: &QueueName) -> Result<QueueDetails
     })
 }
 
-/// Asks for confirmation if there is a terminal and messages would be lost. A purge skips locked messages (P17) and
-/// includes scheduled ones. The purge that can be undone is offered first.
-async fn confirm_purge(handfast: &Handfast, queue: &QueueName) -> Result<Fate, CommandError> {
+/// Asks for confirmation unless a flag has chosen the fate. A purge skips locked messages (P17) and includes scheduled
+/// ones. The purge that can be undone is offered first.
+async fn confirm_purge(
+    handfast: &Handfast,
+    queue: &QueueName,
+    to_dead_letter: bool,
+    discard: bool,
+) -> Result<Fate, CommandError> {
+    if to_dead_letter {
+        return Ok(Fate::DeadLetter);
+    }
     let free = |view: QueueView| view.messages.saturating_sub(view.locked + view.in_doubt) + view.scheduled;
     let messages = match if_permitted(handfast, queue).await?.map(free) {
-        Some(0) => return Ok(Fate::Discard),
+        _ if discard => return Ok(Fate::Discard),
+        // A script must not pass only while its queue is empty.
+        Some(0) if terminal::is_interactive() => return Ok(Fate::Discard),
         Some(free) => counted(free, "message"),
         None => "all messages".to_owned(),
     };
     let offer = format!("Dead-letter {messages} from queue {queue}, so that you can undo the purge?");
-    if terminal::is_interactive() && queue.can_purge_to_dead_letter() && terminal::confirm(&offer)? {
+    if queue.can_purge_to_dead_letter() && terminal::agrees(&offer)? {
         return Ok(Fate::DeadLetter);
     }
     let question = format!("Permanently delete {messages} from queue {queue}?");
-    if terminal::confirm(&question)? { Ok(Fate::Discard) } else { Err(CommandError::NotConfirmed) }
+    if terminal::confirm(&question, "--discard")? { Ok(Fate::Discard) } else { Err(CommandError::NotConfirmed) }
 }
 
 /// Like [`existing`], for a command that does not need `GetQueueProperties`. `None` if the user lacks it.

@@ -1,14 +1,16 @@
 //! `handfast receive`: prints messages and removes them from their queue.
 //!
-//! The transaction commits only after the output is flushed. An interrupted run may therefore print a message again
-//! next time, but never loses one.
+//! The transaction commits only after a pipe's reader has taken the output, or a file is synced. An interrupted run may
+//! therefore print a message again next time, but never loses one.
 
 use std::time::Duration;
 
+use handfast_client::limits::TRANSACTION_TIMEOUT_DEFAULT;
 use handfast_client::{Blame, Handfast, QueuePosition, ReceiveOptions, Received, RefusalCode, Transaction};
 use handfast_protocol::{QueueName, Selector};
 use tokio::time::Instant;
 
+use super::destination::Destination;
 use super::messages::MessagePrinter;
 use super::order_key::order_key;
 use super::output::print_note;
@@ -26,10 +28,16 @@ const BYTES_PER_TRANSACTION: usize = 4 << 20;
 /// The longest wait of one transaction for its first message. A longer wait takes several transactions.
 const WAIT_PER_TRANSACTION: Duration = Duration::from_secs(20);
 
+/// How long a pipe's reader can leave a message unread. No transaction has a longer timeout.
+const READ_WITHIN: Duration = Duration::from_hours(24);
+
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Prints one message body per line, or a JSON array of messages with --output json. Exits with code 0 if at least one \
 message was received, and 3 otherwise.
+
+A message leaves its queue once a pipe's reader has taken it, or a file is synced. A pipe gets one message for each \
+transaction, so a file is faster.
 
 With --verify or --trust, a message with a bad signature is dead-lettered and not printed, and the exit code is 1. A \
 message that is encrypted for another key than those of --decrypt stays in the queue, and ends the command. Without \
@@ -70,6 +78,7 @@ struct Reader<'a> {
     handfast: &'a Handfast,
     opener: Opener,
     format: OutputFormat,
+    destination: Destination,
     /// It begins with the first message, so that a run that only fails prints nothing.
     printer: Option<MessagePrinter>,
     has_rejected: bool,
@@ -105,8 +114,9 @@ impl Args {
             transaction.rollback(Blame::None).await.ok();
             refused?;
         }
+        let (format, destination) = (options.output, Destination::of_stdout()?);
         let mut reader =
-            Reader { handfast: &handfast, opener, format: options.output, printer: None, has_rejected: false };
+            Reader { handfast: &handfast, opener, format, destination, printer: None, has_rejected: false };
         let (mut received, mut blocked) = (0, None);
         let (mut deadline, mut count) = (Instant::now() + self.wait, self.count);
         while received < count {
@@ -123,6 +133,10 @@ impl Args {
             None if blocked.is_none() && !reader.has_rejected => MessagePrinter::begin(options.output)?.end()?,
             None => {}
         }
+        if !reader.destination.has_reader() {
+            // A file of JSON is valid only with its closing bracket.
+            reader.destination.confirm()?;
+        }
         match blocked {
             Some(unreadable) => Err(unreadable.into()),
             None if reader.has_rejected => Ok(Ended::Unsound),
@@ -130,14 +144,19 @@ impl Args {
         }
     }
 
-    /// Receives messages in one transaction, prints and flushes them, and commits.
+    /// Receives messages in one transaction, prints them, and commits.
     async fn receive_some(
         &self,
         reader: &mut Reader<'_>,
         deadline: Instant,
         count: u64,
     ) -> Result<Taken, CommandError> {
-        let mut transaction = reader.handfast.begin().await?;
+        // A reader such as `head` discards what it has read ahead, and another may work for long between two reads.
+        let (count, timeout) = match reader.destination.has_reader() {
+            true => (1, READ_WITHIN),
+            false => (count, TRANSACTION_TIMEOUT_DEFAULT),
+        };
+        let mut transaction = reader.handfast.begin_within(timeout).await?;
         let taken = match self.collect(&mut transaction, deadline, count).await {
             Ok(messages) => reader.take(&mut transaction, &messages).await,
             Err(error) => Err(error),
@@ -208,7 +227,10 @@ impl Reader<'_> {
                 }
             }
         }
-        self.printer.as_mut().map_or(Ok(()), MessagePrinter::flush)?;
+        if let Some(printer) = self.printer.as_mut().filter(|_| !messages.is_empty()) {
+            printer.flush()?;
+            self.destination.confirm()?;
+        }
         Ok(Taken::Messages(messages.len() as u64))
     }
 }

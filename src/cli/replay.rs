@@ -28,7 +28,8 @@ pub async fn run(
     }
     report.warnings.iter().for_each(|warning| print_warning(warning));
     if !is_dry_run {
-        if !report.warnings.is_empty() && !terminal::confirm("Replay the messages?").map_err(CommandError::Input)? {
+        // Without a terminal, the server refuses a replay that may repeat work.
+        if !report.warnings.is_empty() && !force && terminal::declines("Replay the messages?")? {
             return Err(CommandError::NotReplayed { name: name.clone() });
         }
         let before = report.clone();

@@ -132,7 +132,7 @@ enum Action {
         /// End a running replay, whose remaining messages then follow the backlog
         #[arg(long, conflicts_with = "dry_run")]
         cancel: bool,
-        /// Replay even if that repeats work at another database, which has not lost the same commits
+        /// Replay even if that may repeat work: at another database, or of commits that may be repaired or not lost
         #[arg(long, conflicts_with_all = ["dry_run", "cancel"])]
         force: bool,
     },
@@ -154,7 +154,7 @@ enum Action {
     /// server's identity
     ///
     /// After a restore, it says whether the database has commits that this server lacks. If so, it first says which
-    /// queues have messages that can repeat, and asks at a terminal.
+    /// queues have messages that can repeat, and asks for confirmation.
     Adopt {
         /// Name of the resource
         #[arg(value_parser = resource_name)]
@@ -162,6 +162,9 @@ enum Action {
         /// Fail and change nothing unless this server has every commit of that database
         #[arg(long)]
         if_complete: bool,
+        /// Adopt without asking, even if messages can repeat
+        #[arg(long, conflicts_with = "if_complete")]
+        force: bool,
     },
 }
 
@@ -234,8 +237,8 @@ impl Args {
                 handfast.remove_resource(name.as_str()).await?;
                 done(&name, "removed")?;
             }
-            Action::Adopt { name, if_complete } => {
-                let verdict = explain_wait(&handfast, adopt(&handfast, &name, if_complete)).await?;
+            Action::Adopt { name, if_complete, force } => {
+                let verdict = explain_wait(&handfast, adopt(&handfast, &name, if_complete, force)).await?;
                 let changed = ResourceChanged { resource: name.as_str(), action: "adopted" };
                 print_done(output, &changed, &format!("resource {name} adopted{verdict}"))?;
                 let views = handfast.resources().await.unwrap_or_default();
@@ -264,33 +267,39 @@ async fn explain_wait<T>(handfast: &Handfast, change: impl Future<Output = T>) -
 }
 
 /// Returns the end of the result's sentence. After a refusal, the resource's problem has the current verdict.
-async fn adopt(handfast: &Handfast, name: &ResourceName, if_complete: bool) -> Result<&'static str, CommandError> {
+async fn adopt(
+    handfast: &Handfast,
+    name: &ResourceName,
+    if_complete: bool,
+    force: bool,
+) -> Result<&'static str, CommandError> {
     match handfast.adopt_resource_if_complete(name.as_str()).await {
         Ok(()) => return Ok("; it has no commit that this server lacks"),
         Err(error) if if_complete => return Err(error.into()),
-        Err(_) => confirm_repeats(handfast, name).await?,
+        Err(_) => confirm_repeats(handfast, name, force).await?,
     }
     handfast.adopt_resource(name.as_str()).await?;
     Ok("")
 }
 
 /// Warns before the adoption, because waiting consumers resume at once.
-async fn confirm_repeats(handfast: &Handfast, name: &ResourceName) -> Result<(), CommandError> {
-    // The permission to adopt does not include the permission to list.
-    let views = handfast.resources().await.unwrap_or_default();
-    let view = views.iter().find(|view| view.resource.name == *name);
-    // The first sentence only recommends the adoption.
-    let Some((_, warning)) = view.and_then(|view| view.problem.split_once(&format!("resource adopt {name}. "))) else {
-        return Ok(());
+async fn confirm_repeats(handfast: &Handfast, name: &ResourceName, force: bool) -> Result<(), CommandError> {
+    let warning = match handfast.resources().await {
+        Ok(views) => {
+            let view = views.iter().find(|view| view.resource.name == *name);
+            // The first sentence only recommends the adoption.
+            let parts = view.and_then(|view| view.problem.split_once(&format!("resource adopt {name}. ")));
+            let Some((_, warning)) = parts else { return Ok(()) };
+            warning.to_owned()
+        }
+        // The permission to adopt does not include the permission to list.
+        Err(error) => format!("{REPEAT_WARNING}, because their queues cannot be checked: {error}"),
     };
     print_note(&format!("warning: {warning}"));
-    if !warning.contains(REPEAT_WARNING) {
+    if force || !warning.contains(REPEAT_WARNING) || terminal::confirm(&format!("Adopt {name} now?"), "--force")? {
         return Ok(());
     }
-    match terminal::confirm(&format!("Adopt {name} now?")).map_err(CommandError::Input)? {
-        true => Ok(()),
-        false => Err(CommandError::NotAdopted { name: name.clone() }),
-    }
+    Err(CommandError::NotAdopted { name: name.clone() })
 }
 
 fn setup_sql(
@@ -337,10 +346,7 @@ async fn confirm(
 }
 
 fn confirm_add(name: &ResourceName, question: &str) -> Result<(), CommandError> {
-    match terminal::confirm(question).map_err(CommandError::Input)? {
-        true => Ok(()),
-        false => Err(CommandError::NotAdded { name: name.clone() }),
-    }
+    if terminal::declines(question)? { Err(CommandError::NotAdded { name: name.clone() }) } else { Ok(()) }
 }
 
 /// The exit code is 1 if a check has failed.

@@ -1,7 +1,7 @@
 //! `handfast send`: sends one message, or imports many from standard input or a file.
 
 use std::fs::{File, Metadata};
-use std::io::{self, IsTerminal, Read};
+use std::io::{self, IsTerminal, Read, Seek, SeekFrom};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use handfast_protocol::{MessageId, MessageInvalid, Priority, QueueName, Timestam
 
 use super::delivery_options::{DeliveryArgs, report_reach};
 use super::input::InputArgs;
-use super::output::{counted, print_done, print_note, print_report};
+use super::output::{counted, print_done, print_report};
 use super::platform::{END_OF_INPUT, stdin_file};
 use super::protection::ProtectArgs;
 use super::queue::queue_name;
@@ -30,7 +30,7 @@ const PREVIEW_MESSAGES: usize = 5;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 If BODY is omitted, the body is read from standard input. With --lines, --csv or --messages, standard input contains \
-many messages.
+many messages. A file is checked whole before its first message is sent.
 
 In CSV input, a field that is a valid JSON number stays a number with its original digits, an empty field becomes \
 null, and any other field becomes a string. Spreadsheet exports are supported, including UTF-16, semicolon or tab \
@@ -163,6 +163,32 @@ impl Properties {
     }
 }
 
+enum Input {
+    /// As a file, a console of Windows would give text in its code page, and end at Ctrl-C.
+    Terminal,
+    Stream(File),
+    /// A regular file, which can be read again. A script may have consumed its lines before `start`.
+    File {
+        file: File,
+        start: u64,
+        bytes: u64,
+    },
+}
+
+impl Input {
+    fn reader(&self) -> io::Result<Box<dyn Read + Send>> {
+        Ok(match self {
+            Input::Terminal => Box::new(io::stdin()),
+            Input::Stream(stream) => Box::new(stream.try_clone()?),
+            Input::File { file, start, .. } => {
+                let mut file = file.try_clone()?;
+                file.seek(SeekFrom::Start(*start))?;
+                Box::new(file)
+            }
+        })
+    }
+}
+
 impl Args {
     pub async fn run(mut self, options: &Options) -> Result<Ended, CommandError> {
         if self.producer.is_some() {
@@ -170,7 +196,7 @@ impl Args {
             queue_name(self.queue.as_str()).map_err(RequestError::from)?;
         }
         if self.protect.encrypts() && self.input.takes_keys_from_bodies() {
-            print_note("warning: keys are not encrypted, so the server can read what --key-from takes from each body");
+            return Err(CommandError::KeyFromEncrypted);
         }
         match self.input.is_many() {
             true if self.dry_run => self.preview(options),
@@ -179,28 +205,28 @@ impl Args {
         }
     }
 
-    /// Returns the input, and its size if it is a file. A terminal is asked for `what`.
-    fn open_input(&self, what: &str) -> Result<(Box<dyn Read + Send>, Option<u64>), CommandError> {
-        let file = match &self.file {
+    /// A terminal is asked for `what`.
+    fn open_input(&self, what: &str) -> Result<Input, CommandError> {
+        let mut file = match &self.file {
             Some(path) => File::open(path).map_err(|cause| CommandError::InputFile { path: path.clone(), cause })?,
-            // As a file, a console of Windows would give text in its code page, and end at Ctrl-C.
             None if io::stdin().is_terminal() => {
                 prompt_for_input(what);
-                return Ok((Box::new(io::stdin()), None));
+                return Ok(Input::Terminal);
             }
             None => stdin_file().map_err(CommandError::Input)?,
         };
-        let bytes = file.metadata().ok().filter(Metadata::is_file).map(|metadata| metadata.len());
-        Ok((Box::new(file), bytes))
+        let Some(metadata) = file.metadata().ok().filter(Metadata::is_file) else { return Ok(Input::Stream(file)) };
+        let start = file.stream_position().map_err(CommandError::Input)?;
+        Ok(Input::File { file, start, bytes: metadata.len() })
     }
 
-    fn open_many(&self) -> Result<(Box<dyn Read + Send>, Option<u64>), CommandError> {
+    fn open_many(&self) -> Result<Input, CommandError> {
         self.open_input(if self.input.csv { "CSV, with a header" } else { "one message per line" })
     }
 
     /// Reads the whole input, so that an error in the last line is found before anything is sent.
     fn preview(&self, options: &Options) -> Result<Ended, CommandError> {
-        let (input, _) = self.open_many()?;
+        let input = self.open_many()?.reader().map_err(CommandError::Input)?;
         let (records, recognised) = self.input.open(input, Edition::LATEST).map_err(ImportFailed::refused)?;
         let (mut messages, mut first) = (0, Vec::new());
         for record in records {
@@ -235,7 +261,7 @@ impl Args {
     async fn send_one(&mut self, options: &Options) -> Result<Ended, CommandError> {
         let mut body = match self.body.take() {
             Some(body) => Bytes::from(body),
-            None => read_body(self.open_input("the message")?.0)?,
+            None => read_body(self.open_input("the message")?.reader().map_err(CommandError::Input)?)?,
         };
         if self.input.json {
             body = json_in_utf_8(&body).map_err(ImportFailed::refused)?;
@@ -305,7 +331,7 @@ impl Args {
     async fn send_many(&self, options: &Options) -> Result<Ended, CommandError> {
         let handfast = self.connect(options).await?;
         let protection = self.protection(&handfast, options).await?;
-        let (input, input_bytes) = self.open_many()?;
+        let input = self.open_many()?;
         let batch = usize::try_from(self.batch).expect("at most a thousand");
         let import = send_many::Import {
             queue: &self.queue,
@@ -318,9 +344,9 @@ impl Args {
             when: (self.after.is_some() || self.at.is_some()).then(|| self.when()),
             delivery: self.delivery.options(),
             protection,
-            input_bytes,
+            file_bytes: if let Input::File { bytes, .. } = input { Some(bytes) } else { None },
         };
-        let open = |edition| Ok(self.input.open(input, edition)?.0);
+        let open = |edition| Ok(self.input.open(input.reader().map_err(ImportError::Read)?, edition)?.0);
         let totals = import.run(&handfast, options, open).await?;
         warn_if_remote_unavailable(&handfast, &self.queue).await;
         let Totals { sent, skipped } = totals;

@@ -46,8 +46,8 @@ pub struct Import<'a> {
     /// If not empty, these replace the options of the input.
     pub delivery: handfast_protocol::DeliveryOptions,
     pub protection: handfast_client::Protection,
-    /// The length of the input, if it is known.
-    pub input_bytes: Option<u64>,
+    /// The length of the input, if that is a file.
+    pub file_bytes: Option<u64>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -127,16 +127,22 @@ fn refuse_ciphertexts(records: Records) -> Records {
 }
 
 impl Import<'_> {
-    /// `open` begins to read the input, by the rules of the edition in which the import began.
+    /// `open` begins to read the input, by the rules of the edition in which the import began. A file is read twice.
     pub async fn run(
         &self,
         handfast: &Handfast,
         options: &Options,
-        open: impl FnOnce(Edition) -> Result<Records, ImportError>,
+        open: impl Fn(Edition) -> Result<Records, ImportError>,
     ) -> Result<Totals, CommandError> {
-        let progress = Progress::of_bytes(self.input_bytes);
+        let progress = Progress::of_bytes(self.file_bytes);
         let encrypts = self.protection.encrypt_to.is_some();
         let open = |edition| open(edition).map(|records| if encrypts { refuse_ciphertexts(records) } else { records });
+        let open = |edition| {
+            if self.file_bytes.is_some() {
+                open(edition)?.try_for_each(|record| record.map(drop))?;
+            }
+            open(edition)
+        };
         match self.producer {
             None => {
                 let records = open(Edition::LATEST).map_err(ImportFailed::refused)?;

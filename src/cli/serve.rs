@@ -113,10 +113,10 @@ pub struct Common {
     /// to its own issuer, and to the URL of that issuer's keys
     #[arg(long, env = "HANDFAST_DISCOVERY_TOKEN_FILE", value_name = "FILE")]
     pub discovery_token_file: Option<PathBuf>,
-    /// Create this administrator if there are no users yet, and print its key once
+    /// Create this administrator if there are no users yet, and write its key to first-user.key in the data directory
     #[arg(long, env = "HANDFAST_FIRST_USER", value_name = "NAME", value_parser = UserName::new)]
     pub first_user: Option<UserName>,
-    /// Read the key for --first-user from this file, such as a Docker secret, instead of printing a new key
+    /// Read the key for --first-user from this file, such as a Docker secret, instead of generating one
     #[arg(long, env = "HANDFAST_FIRST_USER_KEY", value_name = "FILE", requires = "first_user")]
     pub first_user_key: Option<PathBuf>,
     /// Additional Unix socket to listen on; anyone who can open it is an administrator
@@ -293,12 +293,12 @@ async fn serve_until(
     options: ServeOptions,
 ) -> Result<Ended, CommandError> {
     tokio::pin!(stopped);
-    let mut server = tokio::select! {
+    let server = tokio::select! {
         started = builder.start(options) => started?,
         // No client has been served yet, and the data on disk is consistent.
         () = &mut stopped => return Ok(Ended::Done),
     };
-    announce(&mut server);
+    announce(&server);
     let stopped = async {
         stopped.await;
         notify_systemd(&[NotifyState::Stopping]);
@@ -307,8 +307,8 @@ async fn serve_until(
     Ok(Ended::Done)
 }
 
-/// Prints the listening address and the first user's key. The server keeps running if standard output is closed.
-fn announce(server: &mut Server) {
+/// Prints the listening address, and where the first user's key is. The server keeps running if standard output is closed.
+fn announce(server: &Server) {
     let lines = announcement(server);
     notify_systemd(&[NotifyState::Ready, NotifyState::Status(&lines[0])]);
     let mut out = std::io::stdout();
@@ -318,7 +318,7 @@ fn announce(server: &mut Server) {
     }
 }
 
-fn announcement(server: &mut Server) -> Vec<String> {
+fn announcement(server: &Server) -> Vec<String> {
     let address = server.address();
     let is_loopback = address.ip().is_loopback();
     let mut lines = vec![match server.url().split_once('#') {
@@ -326,9 +326,10 @@ fn announcement(server: &mut Server) -> Vec<String> {
         Some((url, fingerprint)) => format!("listening on {url}  (built-in CA, {fingerprint})"),
         None => format!("listening on {}", server.url()),
     }];
-    match server.take_first_key() {
-        // Printed as a variable assignment, so that it can be pasted into a shell.
-        Some(key) => lines.push(format!("HANDFAST_KEY={key}")),
+    match server.first_key_file() {
+        Some(file) => {
+            lines.push(format!("the first user's key is in {}; copy it, and delete the file", file.display()))
+        }
         None if !is_loopback && !server.is_member() && !server.has_users() => {
             lines.push("no users yet; create one with: handfast user add NAME".to_owned());
         }

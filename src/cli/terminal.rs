@@ -1,7 +1,8 @@
-//! Interactive prompts and hints. Without a terminal, commands proceed without prompting, except `member recover`.
+//! Interactive prompts and hints. Without a terminal, the answer to a question is no.
 
 use std::io::{self, IsTerminal, Read, Write};
 
+use super::CommandError;
 use super::escape::one_line;
 
 /// Standard input and standard error are both terminals.
@@ -9,12 +10,22 @@ pub fn is_interactive() -> bool {
     io::stdin().is_terminal() && io::stderr().is_terminal()
 }
 
-/// Asks for confirmation. Returns `true` without asking if there is no terminal.
-pub fn confirm(question: &str) -> io::Result<bool> {
+/// Asks for confirmation. Without a terminal it fails, and names the `flag` that replaces the question.
+pub fn confirm(question: &str, flag: &'static str) -> Result<bool, CommandError> {
     if !is_interactive() {
-        return Ok(true);
+        return Err(CommandError::NeedsFlag { question: question.to_owned(), flag });
     }
-    Ok(is_yes(&ask(&format!("{question} [y/N]"))?))
+    agrees(question)
+}
+
+/// Whether a user at a terminal declines a step that destroys nothing, and that a script therefore takes unasked.
+pub fn declines(question: &str) -> Result<bool, CommandError> {
+    Ok(is_interactive() && !agrees(question)?)
+}
+
+/// Whether a user at a terminal accepts an offer.
+pub fn agrees(question: &str) -> Result<bool, CommandError> {
+    Ok(is_interactive() && is_yes(&ask(&format!("{question} [y/N]")).map_err(CommandError::Input)?))
 }
 
 /// Prints a prompt and reads one line, even if there is no terminal.

@@ -6,6 +6,7 @@
 //! closes open requests, flushes the store, and then stops the replica, the log and the core thread.
 
 use std::num::NonZero;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread::{JoinHandle, available_parallelism};
 use std::time::SystemTime;
@@ -171,8 +172,12 @@ impl Runtime {
         &self.sessions.resources.stats
     }
 
-    /// Creates an administrator if there are no users yet. Returns the key if the server generated it.
-    pub async fn add_first_user(&mut self, first: Option<FirstUser>) -> Result<Option<String>, ServeError> {
+    /// Creates an administrator if there are no users yet. Returns the file of the key if the server generated it.
+    pub async fn add_first_user(
+        &mut self,
+        first: Option<FirstUser>,
+        data: &Path,
+    ) -> Result<Option<PathBuf>, ServeError> {
         // A member's users are those of its cluster, which it may not have received yet.
         let is_needed = !self.stats().cluster.is_member() && !self.stats().authenticator.has_users();
         if first.is_some() && self.stats().cluster.is_member() {
@@ -182,15 +187,21 @@ impl Runtime {
             return Ok(None);
         };
         let failed = |reason: String| ServeError::FirstUser { name: name.clone(), reason };
+        let generated = data.join("first-user.key");
         let key = match &file {
             Some(file) => keys::in_file(file).map_err(|error| failed(error.to_string()))?,
-            None => keys::draw().map_err(ServeError::Random)?,
+            None => {
+                let key = keys::draw().map_err(ServeError::Random)?;
+                keys::write_file(&generated, &key)
+                    .map_err(|error| failed(format!("{}: {error}", generated.display())))?;
+                key
+            }
         };
         let administrators = UserName::new("administrators").map_err(|error| failed(error.to_string()))?;
         let new = Some(keys::stored(&key, "first".to_owned(), None));
         let add = Access::Add { name: name.clone(), kind: Kind::User, groups: vec![administrators], key: new };
         match self.core.send_request(Request::Access(add)).await {
-            Ok(Ok(_)) => Ok(Some(key).filter(|_| file.is_none())),
+            Ok(Ok(_)) => Ok(file.is_none().then_some(generated)),
             Ok(Err(refusal)) => {
                 // The server can run without this user, and the local administrator can still add keys.
                 tracing::warn!(%refusal, "there is no key for the first user");

@@ -5,7 +5,7 @@
 //! Clients that connect meanwhile wait in the sockets' backlog.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
 use handfast_client::{Handfast, RequestError};
@@ -109,8 +109,8 @@ pub struct Server {
     runtime: Runtime,
     /// The sessions of the current runtime, for clients in this process.
     sessions: watch::Sender<Weak<Sessions>>,
-    /// The key that the server generated for its first user.
-    first_key: Option<String>,
+    /// The file of the key that the server generated for its first user.
+    first_key: Option<PathBuf>,
     /// Last, so that the data directory stays locked until everything else is dropped.
     site: Site,
 }
@@ -131,7 +131,7 @@ impl Server {
         settings.outbound_proxy.iter().try_for_each(super::Proxy::install)?;
         let site = open_site(options, settings).await?;
         let (mut runtime, listening) = Runtime::start(&site).await?;
-        let first_key = runtime.add_first_user(site.settings.first_user.clone()).await?;
+        let first_key = runtime.add_first_user(site.settings.first_user.clone(), &site.profile.data).await?;
         runtime.apply_definitions(&site).await;
         reach(CrashPoint::Serving);
         runtime.listen(listening);
@@ -168,10 +168,9 @@ impl Server {
         self.site.directory.member().is_some()
     }
 
-    /// Takes the key of the first user, if this start created the user and generated the key. The key cannot be
-    /// retrieved later.
-    pub fn take_first_key(&mut self) -> Option<String> {
-        self.first_key.take()
+    /// The file with the key of the first user, if this start created the user and generated the key.
+    pub fn first_key_file(&self) -> Option<&Path> {
+        self.first_key.as_deref()
     }
 
     /// Runs until `stop` resolves, then shuts down cleanly. If a component of the server fails first, returns its

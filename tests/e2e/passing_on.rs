@@ -63,8 +63,8 @@ fn s28_a_subscriber_removes_nothing_from_a_topic() {
     }
     let id = |queue| first_id(&server, queue);
     for line in [
-        "queue purge prices",
-        "queue purge prices@hq",
+        "queue purge prices --discard",
+        "queue purge prices@hq --discard",
         "queue move prices mine",
         "queue move prices@hq mine",
         "queue move prices+later mine",
@@ -146,9 +146,9 @@ fn s28_an_outgoing_queue_is_protected_before_its_first_subscription() {
     let reader = user(&server, &["reader"]);
     server.run_all(&[&format!("remote add hq {}", hq.url()), "remote pause hq"]);
     server.run_all(&["queue grant prices@hq reader GenericRead", "send prices@hq waiting"]);
-    assert!(reader("queue purge prices@hq").refused(1).contains("SetQueueProperties"));
+    assert!(reader("queue purge prices@hq --discard").refused(1).contains("SetQueueProperties"));
     server.run_all(&["queue grant prices@hq reader WriteMessage"]);
-    reader("queue purge prices@hq").done();
+    reader("queue purge prices@hq --discard").done();
 }
 
 #[test]

@@ -321,7 +321,7 @@ fn p42_a_subscription_is_unconfirmed_until_the_remote_accepts_its_own_request() 
         shop.remote("hq")["problem"].as_str().unwrap().to_owned()
     };
     assert_eq!(problem_after(&shop, &["subscribe prices@hq one", "subscribe prices@hq two"]), "");
-    shop.run_all(&["remote adopt hq", "queue purge dead-letter"]);
+    shop.run_all(&["remote adopt hq", "queue purge dead-letter --discard"]);
     assert!(problem_after(&shop, &["send prices@hq x"]).contains("the subscription of one to prices@hq"));
     shop.kill();
     shop.start_again();
@@ -337,7 +337,7 @@ fn p42_a_subscription_is_unconfirmed_until_the_remote_accepts_its_own_request() 
     ];
     assert!(problem_after(&shop, &early).contains("the subscription of two to prices@hq"));
     assert_eq!(problem_after(&shop, &["dead-letter return --all"]), "");
-    let purged = ["remote pause hq", "subscribe prices@hq one", "queue purge prices@hq", "remote resume hq"];
+    let purged = ["remote pause hq", "subscribe prices@hq one", "queue purge prices@hq --discard", "remote resume hq"];
     assert!(problem_after(&shop, &purged).contains("the subscription of one to prices@hq"));
     shop.run_all(&["unsubscribe prices@hq one", "subscribe missing@hq one"]);
     until("the request is refused", || problem_after(&shop, &[]).contains("the subscription of one to missing@hq"));

@@ -177,3 +177,12 @@ fn a_backup_to_another_disk_requires_enough_free_space() {
     assert!(output.starts_with("error: the backup needs 4") && output.contains(" MiB, but only "), "{output}");
     assert!(!disk.mount_point().join("c").exists());
 }
+
+#[test]
+fn a_file_at_standard_output_becomes_private() {
+    let server = Server::start();
+    let file = std::fs::File::create(server.path("handfast.tar")).unwrap();
+    file.set_permissions(std::os::unix::fs::PermissionsExt::from_mode(0o644)).unwrap();
+    assert!(server.command(&["backup", "-"]).stdout(file).output().unwrap().status.success());
+    assert_eq!(crate::harness::mode(&server.path("handfast.tar")), 0o600);
+}

@@ -144,7 +144,8 @@ fn dead_letters_with_one_cause_go_back_together() {
     assert_eq!(server.bodies("orders"), ["1", "2"]);
     let again = server.run(&["dead-letter", "return", "--group", orders.as_str().unwrap()]);
     assert!(again.refused(1).contains("there is no group"), "{}", again.stderr);
-    let gone = server.run(&["dead-letter", "discard", "--group", invoices.as_str().unwrap(), "--output", "json"]);
+    let gone =
+        server.run(&["dead-letter", "discard", "--yes", "--group", invoices.as_str().unwrap(), "--output", "json"]);
     assert_eq!((gone.json(), groups()), (json!({"discarded": 1}), json!([])));
     assert_eq!(server.queue("dead-letter")["messages"], 0);
 }

@@ -37,7 +37,7 @@ fn rows_become_objects_and_numbers_keep_their_digits() {
         r#"{"id":12345678901234567890,"amount":1e5,"name":"a\r\nb"}"#,
     ];
     assert_eq!(server.bodies("orders"), expected);
-    server.run(&["queue", "purge", "orders"]).ok();
+    server.run(&["queue", "purge", "orders", "--discard"]).ok();
     server.run_with(&["send", "orders", "--csv", "--line-key", "line"], b"a\nx\n\ny\n").ok();
     assert_eq!(server.bodies("orders"), [r#"{"line":2,"a":"x"}"#, r#"{"line":4,"a":"y"}"#]);
 }
@@ -257,8 +257,8 @@ fn a_bad_row_is_refused_with_its_line_and_nothing_of_its_batch_is_sent() {
         ),
     ];
     for (options, input, refusal, sent) in table {
-        server.run(&["queue", "purge", "orders"]).ok();
-        let run = server.run_with(&[&["send", "orders"], options].concat(), input.as_bytes());
+        server.run(&["queue", "purge", "orders", "--discard"]).ok();
+        let run = server.run_piped(&[&["send", "orders"], options].concat(), input.as_bytes());
         assert_eq!(run.refused(1), refusal, "{input:?}");
         assert_eq!(server.bodies("orders"), sent, "{input:?}");
     }
@@ -373,7 +373,7 @@ fn an_import_without_a_producer_reports_its_progress() {
     let interrupted = import.end();
     assert_eq!(interrupted.refused(1), "error: interrupted; 2 messages were sent\n");
 
-    server.run(&["queue", "purge", "orders"]).ok();
+    server.run(&["queue", "purge", "orders", "--discard"]).ok();
     let mut import = start(&server);
     server.kill();
     import.feed(b"3\n4\n");
@@ -439,4 +439,23 @@ fn p24_another_input_under_the_same_name_is_refused_and_nothing_of_it_is_sent() 
     }
     assert_eq!(send("ORDERS", "a\nb\nc\nd\n").code, Some(0));
     assert_eq!((server.bodies("orders").join(""), server.bodies("others").len()), ("abcd".to_owned(), 0));
+}
+
+#[test]
+fn a_file_with_a_malformed_line_sends_nothing() {
+    let server = Server::start().with_queues(&["orders"]);
+    let good = format!("id,amount\n{}", "1,9.90\n".repeat(250));
+    std::fs::write(server.path("orders.csv"), format!("{good}2,9.90,more\n")).unwrap();
+    for flags in ["", " --producer may"] {
+        let refused = server.run_line(&format!("send orders --csv --file orders.csv{flags}"));
+        assert!(refused.refused(1).contains("line 252"), "{refused:?}");
+    }
+    assert_eq!(server.queue("orders")["messages"], 0);
+
+    // A script has read the first line itself.
+    std::fs::write(server.path("orders.csv"), format!("title\n{good}")).unwrap();
+    let mut file = std::fs::File::open(server.path("orders.csv")).unwrap();
+    std::io::Read::read_exact(&mut file, &mut [0; 6]).unwrap();
+    assert!(server.command(&["send", "orders", "--csv"]).stdin(file).output().unwrap().status.success());
+    assert_eq!(server.queue("orders")["messages"], 250);
 }

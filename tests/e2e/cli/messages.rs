@@ -124,6 +124,24 @@ fn many_messages_keep_their_order_over_pages_and_transactions() {
     assert_eq!(server.run(&["receive", "orders"]).code, Some(3));
 }
 
+#[test]
+fn a_pipe_takes_only_the_messages_that_its_reader_has_read() {
+    let server = with_queue();
+    server.run_with(&["send", "orders", "--lines"], b"1\n2\n3\n4\n5\n").ok();
+    let read_by = |reader: &str| {
+        let script = format!("{} receive orders --count 5 | {reader}", env!("CARGO_BIN_EXE_handfast"));
+        let mut shell = std::process::Command::new("sh");
+        Run::of(shell.args(["-c", &script]).env("HANDFAST_SERVER", server.url())).ok().to_owned()
+    };
+    assert_eq!(read_by("sleep 1"), "");
+    assert_eq!(read_by("head -n 2"), "1\n2\n");
+    assert_eq!(server.bodies("orders"), ["3", "4", "5"]);
+    let file = std::fs::File::create(server.path("received")).unwrap();
+    assert!(server.command(&["receive", "orders", "--count", "5"]).stdout(file).status().unwrap().success());
+    assert_eq!(std::fs::read_to_string(server.path("received")).unwrap(), "3\n4\n5\n");
+    assert!(server.bodies("orders").is_empty());
+}
+
 /// `receive` commits only after flushing its output, so a message that could not be printed stays in the queue.
 #[test]
 fn a_reader_that_has_gone_leaves_the_message_in_its_queue() {

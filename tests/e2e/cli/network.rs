@@ -195,8 +195,11 @@ fn s6_removing_a_user_closes_its_sessions() {
 fn a_container_makes_its_first_user_itself() {
     let mut server = NetworkServer::start(&["--first-user", "ann"]);
     server.line();
-    let key = server.line();
-    let key = key.trim().strip_prefix("HANDFAST_KEY=").unwrap();
+    let line = server.line();
+    let (file, _) = line.strip_prefix("the first user's key is in ").unwrap().split_once(';').unwrap();
+    assert_eq!(std::os::unix::fs::MetadataExt::mode(&std::fs::metadata(file).unwrap()) & 0o777, 0o600);
+    let key = std::fs::read_to_string(file).unwrap();
+    let key = key.trim();
     // Nobody has the fingerprint yet. Here it comes from the next user.
     let shop = server.add(&["shop"]);
     let ann = Credentials { server: shop.server, key: key.to_owned() };

@@ -54,7 +54,7 @@ fn a_key_stays_with_its_message() {
 fn an_import_takes_its_keys_from_a_column_and_resumes_only_with_the_same_keys() {
     let server = with_queue();
     let send = |flags: &[&str], input: &str| {
-        server.run_with(&[&["send", "orders", "--csv", "--batch", "1"], flags].concat(), input.as_bytes())
+        server.run_piped(&[&["send", "orders", "--csv", "--batch", "1"], flags].concat(), input.as_bytes())
     };
     let input = "\u{feff}id;Customer No.\r\n1;0815\r\n2; 7 \r\n3;\r\n";
     let refused = send(&["--key-from", "customer"], input);

@@ -34,7 +34,7 @@ fn the_first_sender_may_send_and_nothing_else() {
     attempts.iter().for_each(|args| assert_eq!(guest(args).code, Some(1), "{args:?}"));
     guest(&["send", "payroll@berlin", "1"]).done();
     guest(&["send", "payroll@berlin", "2"]).done();
-    let later: [&[&str]; 2] = [&["peek", "payroll@berlin"], &["queue", "purge", "payroll@berlin"]];
+    let later: [&[&str]; 2] = [&["peek", "payroll@berlin"], &["queue", "purge", "payroll@berlin", "--discard"]];
     attempts.iter().chain(&later).for_each(|args| assert_eq!(guest(args).code, Some(1), "{args:?}"));
     assert_eq!(rights(&server), json!([["administrators", ["FullControl"]], ["guest", ["WriteMessage"]]]));
     assert_eq!(server.queue("payroll@berlin")["messages"], 2);

@@ -92,7 +92,7 @@ fn a_queue_that_is_not_there_is_named_with_the_remedy() {
     let commands: [(&[&str], &str); 6] = [
         (&["queue", "show", "none"], look),
         (&["queue", "delete", "none"], look),
-        (&["queue", "purge", "none"], look),
+        (&["queue", "purge", "none", "--discard"], look),
         (&["send", "none", "x"], create),
         (&["receive", "none", "--output", "json"], create),
         (&["peek", "none", "--output", "json"], create),
@@ -111,7 +111,7 @@ fn purge_and_delete_discard_or_make_dead_letters() {
     };
     let dead = || server.queue("dead-letter")["messages"].as_u64().unwrap();
     fill("orders");
-    let purged = server.run(&["queue", "purge", "orders", "--output", "json"]);
+    let purged = server.run(&["queue", "purge", "orders", "--discard", "--output", "json"]);
     assert_eq!((purged.json(), dead()), (json!({"queue": "orders", "removed": 2, "on_their_way": 0}), 0));
     fill("orders");
     let purged = server.run(&["queue", "purge", "orders", "--to-dead-letter"]);

@@ -66,7 +66,7 @@ fn purge_removes_messages_that_are_not_yet_forwarded() {
     berlin.kill();
     wait_until(&plant, |remote| remote["state"] == "away");
     plant.run_with(&["send", "shipments@berlin", "--lines"], b"1\n2\n").done();
-    let purged = plant.run(&["queue", "purge", "shipments@berlin"]);
+    let purged = plant.run(&["queue", "purge", "shipments@berlin", "--discard"]);
     assert_eq!(purged.done(), "2 messages removed from queue shipments@berlin\n");
     berlin.start_again();
     wait_until(&plant, |remote| remote["state"] == "connected");

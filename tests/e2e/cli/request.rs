@@ -206,7 +206,7 @@ fn q26_remote_callers_leave_no_queue_behind_and_share_one_outgoing_queue() {
     let (killed, rejected) = (call("killed"), call("rejected"));
     until("both requests have arrived", || berlin.queue("prices")["messages"] == 2);
     killed.kill();
-    berlin.run(&["queue", "purge", "prices"]).done();
+    berlin.run(&["queue", "purge", "prices", "--discard"]).done();
     assert!(rejected.finish().refused(1).contains("failed with QueuePurged"));
 
     let _responder = Running::start(&mut trigger(&berlin, "echo.toml", ECHO));

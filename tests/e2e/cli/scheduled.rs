@@ -114,7 +114,7 @@ fn a_move_reports_the_scheduled_messages_that_stay_and_a_purge_needs_one_permiss
 
     let key = server.add_user(&["cleaner"]);
     server.run_all(&["queue grant r cleaner ReceiveMessage"]);
-    Run::of(server.command(&["queue", "purge", "r"]).env("HANDFAST_KEY", key)).done();
+    Run::of(server.command(&["queue", "purge", "r", "--discard"]).env("HANDFAST_KEY", key)).done();
     assert_eq!(server.queue("r")["scheduled"], 0);
 }
 

@@ -36,6 +36,21 @@ fn purge_asks_for_confirmation() {
 }
 
 #[test]
+fn without_a_terminal_the_answer_is_no() {
+    let server = Server::start().with_queues(&["orders"]);
+    server.run_line("send orders kept").ok();
+    assert!(server.run_with(&["queue", "purge", "orders"], b"y\ny\n").refused(1).contains("pass --discard"));
+    assert_eq!(server.bodies("orders"), ["kept"]);
+    server.run_line("queue purge orders --to-dead-letter").done();
+    let groups = server.run_line("dead-letter groups --output json").json();
+    let discard = format!("dead-letter discard --group {}", groups[0]["group"].as_str().unwrap());
+    assert!(server.run_line(&discard).refused(1).contains("pass --yes"));
+    assert_eq!(server.bodies("dead-letter"), ["kept"]);
+    server.run_line(&format!("{discard} --yes")).done();
+    assert!(server.bodies("dead-letter").is_empty());
+}
+
+#[test]
 fn send_without_a_body_prompts_for_input() {
     let server = Server::start().with_queues(&["orders"]);
     let one = at_terminal(&server, "send orders", "tea\n");

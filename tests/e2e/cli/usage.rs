@@ -135,3 +135,17 @@ fn an_unknown_crash_point_is_a_usage_error() {
     let listed = Run::of(&mut handfast(&["crash-points", "--output", "json"])).json();
     assert_eq!(listed[0]["name"], "log-recovered");
 }
+
+#[test]
+fn no_error_repeats_the_password_of_a_url() {
+    for url in ["http://ann:secret@127.0.0.1:1", "ann:secret@127.0.0.1:1", "http://ann:secret/x@127.0.0.1:1"] {
+        for args in [&["--server", url, "queue", "list"][..], &["remote", "add", "far", url], &["queue", "list", url]] {
+            let refused = run(args);
+            assert!(refused.refused(2).contains("***@127.0.0.1") && !refused.stderr.contains("secret"), "{refused:?}");
+        }
+        for args in [&["queue", "list"][..], &["queue", "list", "--help"]] {
+            let run = Run::of(handfast(args).env("HANDFAST_SERVER", url));
+            assert!(!run.text().contains("secret") && !run.stderr.contains("secret"), "{run:?}");
+        }
+    }
+}

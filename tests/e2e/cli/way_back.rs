@@ -122,7 +122,7 @@ fn p86_p89_each_source_gets_its_own_answers_without_setup() {
     assert_eq!(sorted(&plant.arrived("answers", 2), "body"), ["direct", "later"]);
 
     // The acknowledgment and the dead letter have nowhere to go once the remote is removed.
-    berlin.run(&["queue", "purge", "shipments"]).done();
+    berlin.run(&["queue", "purge", "shipments", "--discard"]).done();
     other
         .run(
             &[&["send", "shipments@berlin", "x", "--dead-letter-at-source", "--wait-reached", "60s"], &ALL[..]]
@@ -160,7 +160,7 @@ fn boundaries_reach_a_remote_and_its_failures_return_the_body() {
     reject_next(&berlin);
     assert!(plant.arrived("acks", 1)[0]["body"] == large);
     plant.run_line("queue set acks --max-body 1000").done();
-    berlin.run_line("queue purge shipments").done();
+    berlin.run_line("queue purge shipments --discard").done();
     plant.arrived("acks", 3);
     assert!(plant.bodies("acks")[1..] == ["", "small"] && berlin.bodies("dead-letter") == [large]);
 }
@@ -218,7 +218,7 @@ fn p87_over_tls_a_remote_delivers_only_to_what_senders_have_opened() {
 
     // The remote drops the whole wish for acknowledgments in a queue to which this server may not send.
     berlin.run_line("queue create acks").done();
-    plant.run_line("queue purge payroll").done();
+    plant.run_line("queue purge payroll --discard").done();
     plant.run_line("send payroll moved --acknowledge failures --acknowledge-to acks@berlin --acknowledge-body").done();
     plant.run_line("queue move payroll shipments@berlin").done();
     let moved = &berlin.arrived("shipments", 3)[2];
@@ -414,7 +414,7 @@ fn nightly_p88_an_older_server_exchanges_plain_messages_and_gets_no_newer_ones()
         plant.run(&[&["send", "shipments@berlin", "3"], flags].concat()).done();
         until("the reason is shown", || plant.remote("berlin")["queues"][0]["reason"].as_str().unwrap().contains(why));
         until("it is purged between two attempts", || {
-            plant.run(&["queue", "purge", "shipments@berlin"]).done();
+            plant.run(&["queue", "purge", "shipments@berlin", "--discard"]).done();
             plant.remote("berlin")["waiting"] == 0
         });
     }

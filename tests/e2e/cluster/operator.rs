@@ -17,8 +17,6 @@ pub struct Operator {
     pub blocks: VecDeque<Vec<&'static str>>,
     /// The `export` lines that a command printed last.
     pub exports: Vec<String>,
-    /// The commands that were printed last, for another host.
-    commands: Vec<String>,
     servers: BTreeMap<String, Child>,
     pub hosts: Hosts,
 }
@@ -27,7 +25,7 @@ impl Operator {
     pub fn new(hosts: Hosts, guide: &'static str) -> Operator {
         let block = |rest: &'static str| rest.split_once("```").unwrap().0.trim().lines().map(str::trim).collect();
         let blocks = guide.split("```sh\n").skip(1).map(block).collect();
-        Operator { blocks, exports: Vec::new(), commands: Vec::new(), servers: BTreeMap::new(), hosts }
+        Operator { blocks, exports: Vec::new(), servers: BTreeMap::new(), hosts }
     }
 
     /// Runs the next block, which must mention `about`, on the hosts that its comment names. Returns its output.
@@ -45,7 +43,6 @@ impl Operator {
             let (exports, commands): (Vec<&str>, _) = block[1..].iter().partition(|line| line.starts_with("export "));
             let exports: String = exports.into_iter().map(|line| format!("{}\n", self.pasted(line))).collect();
             for command in commands {
-                let command = if command.contains("...") { self.pasted(command) } else { command }.to_owned();
                 let script = format!("{exports}exec {command}");
                 if command.starts_with("handfast serve ") {
                     self.serve(host, host, &script);
@@ -61,19 +58,14 @@ impl Operator {
         if output.contains("export ") {
             self.exports = output.lines().filter(|line| line.starts_with("export ")).map(str::to_owned).collect();
         }
-        if output.starts_with("handfast ") {
-            self.commands = output.lines().map(str::to_owned).collect();
-        }
         output
     }
 
     /// The printed line that the guide abbreviates with an ellipsis.
     fn pasted(&self, line: &str) -> &str {
         let start = line.split_once("...").unwrap().0;
-        let printed = self.exports.iter().chain(&self.commands).find(|printed| printed.starts_with(start));
-        printed.unwrap_or_else(|| {
-            panic!("the guide has {line}, but the commands printed {:?} and {:?}", self.exports, self.commands)
-        })
+        let printed = self.exports.iter().find(|printed| printed.starts_with(start));
+        printed.unwrap_or_else(|| panic!("the guide has {line}, but the commands printed {:?}", self.exports))
     }
 
     pub fn serve(&mut self, host: &str, name: &str, script: &str) {

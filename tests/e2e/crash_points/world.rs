@@ -170,7 +170,7 @@ impl World {
     }
 
     pub fn purge_orders(&self) {
-        self.north().run(&["queue", "purge", "orders"]).ok();
+        self.north().run(&["queue", "purge", "orders", "--discard"]).ok();
     }
 
     /// The coordinator is away: what is prepared is held, and everything else at the queue manager goes on.

@@ -15,8 +15,9 @@ fn a_token_admits_one_machine_and_is_recorded_nowhere() {
     assert!(shop.run_line("queue find").refused(1).contains("handfast directory join"));
     assert_eq!(request(shop, "GET /v1/machines", "").refused(404).0, "NO_DIRECTORY");
     let printed = machines.run("hub", "directory invite shop --site plant");
-    let (command, token) = printed.trim().rsplit_once(' ').unwrap();
-    assert_eq!(command, format!("handfast directory join '{}' --token", hub.url()));
+    let (token, command) = printed.strip_prefix("export HANDFAST_DIRECTORY_TOKEN=").unwrap().split_once('\n').unwrap();
+    assert_eq!(command.trim(), format!("handfast directory join '{}'", hub.url()));
+    assert!(!shop.run(&["directory", "join", &hub.url(), "--token", token]).refused(2).contains(token));
 
     let join = ["directory", "join", &hub.url(), "--token", "-"];
     assert!(!shop.run_with(&join, b"my secret").refused(2).contains("secret"));

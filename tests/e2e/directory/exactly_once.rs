@@ -57,7 +57,7 @@ fn p46_p93_a_router_cannot_read_what_it_holds_and_may_lose_it() {
     let metrics = crate::harness::http_get(machines["r"].address(), "/metrics");
     assert!(metrics.contains("handfast_transit_envelopes{machine=\"c\"} "), "{metrics}");
 
-    assert!(!machines.run("r", "queue purge +transit@c").starts_with("0 "));
+    assert!(!machines.run("r", "queue purge +transit@c --discard").starts_with("0 "));
     send(&machines["a"].url(), "orders@c", half..2 * half);
     machines.server("c").start_again();
     machines.assert_delivered("a", "c", 2 * half);

@@ -4,7 +4,7 @@ use rustix::process::Signal;
 
 use super::{Machines, start};
 use crate::cluster::{Cluster, name};
-use crate::harness::{Launcher, handfast, mode, until};
+use crate::harness::{Launcher, Server, handfast, mode, until};
 
 const KEYS: &str = "tls/machine.pem";
 
@@ -13,18 +13,18 @@ fn p97_a_join_is_repeated_with_its_token_after_a_crash_of_either_server() {
     let mut machines = Machines::found("hub", "plant");
     machines.servers.insert("shop".into(), start("shop"));
     assert!(!machines["shop"].data().join("tls").exists());
-    let printed = machines.run("hub", "directory invite shop --site plant");
-    let join =
-        format!("directory join {} --token {}", machines["hub"].url(), printed.trim().rsplit_once(' ').unwrap().1);
+    let invitation = machines["hub"].run_line("directory invite shop --site plant --output json").json();
+    let (url, token) = (machines["hub"].url(), invitation["token"].as_str().unwrap());
+    let join = |shop: &Server| shop.run_with(&["directory", "join", &url, "--token", "-"], token.as_bytes());
     for (victim, at) in [("hub", "applied/store-document"), ("shop", "proposing/enter-directory")] {
         machines.server(victim).stop(Signal::TERM);
         machines.server(victim).start_again_to_crash(at);
-        assert_ne!(machines["shop"].run_line(&join).code, Some(0));
+        assert_ne!(join(&machines["shop"]).code, Some(0));
         machines.server(victim).wait_for_crash(at);
         machines.server(victim).start_again();
     }
-    machines.run("shop", &join);
-    assert!(machines["shop"].run_line(&join).stderr.contains("already"));
+    join(&machines["shop"]).done();
+    assert!(join(&machines["shop"]).stderr.contains("already"));
     machines.settle();
 
     let (file, aside) = (machines["shop"].data().join(KEYS), machines["shop"].path("aside"));

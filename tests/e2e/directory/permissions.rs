@@ -52,8 +52,11 @@ fn p91_only_granted_users_of_present_machines_deliver() {
     machines.run("c", "queue grant orders machines WriteMessage");
     let stranger = start("a");
     assert!(stranger.run_line("send orders@c stranger").refused(1).contains("remote"));
-    let forged = format!("directory join {} --token hfd_{}", machines["c"].url(), "0".repeat(64));
-    assert_eq!(stranger.run_line(&forged).code, Some(1));
+    let forged = format!("hfd_{}", "0".repeat(64));
+    assert_eq!(
+        stranger.run_with(&["directory", "join", &machines["c"].url(), "--token", "-"], forged.as_bytes()).code,
+        Some(1)
+    );
 
     machines.at_founder(&["machine remove a"]);
     until("c has heard of it", || !machines.run("c", "machine list").contains("\na "));

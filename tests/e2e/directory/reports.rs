@@ -146,7 +146,7 @@ fn a_user_reports_only_for_itself_and_only_administrators_see_it() {
     as_clerk(&["queue", "create", "own"]).done();
     let returned = ["--acknowledge", "all", "--acknowledge-to", "handfast-reports", "--acknowledge-body"];
     as_clerk(&[&["send", "own", summary.to_string().as_str()][..], &returned[..]].concat()).done();
-    as_clerk(&["queue", "purge", "own"]).done();
+    as_clerk(&["queue", "purge", "own", "--discard"]).done();
     summary["version"] = json!("1".repeat(1 << 20));
     for body in [summary.to_string(), "{}".to_owned(), "[".repeat(10_000)] {
         send_as(&server, &clerk, &body);

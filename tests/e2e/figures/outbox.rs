@@ -52,5 +52,5 @@ fn measure(shop: &Shop, kind: Kind, table: &str, rows: u64, size: usize) {
     println!("{kind:?}: {rows} rows of {size} bytes, {rate:.0} a second, {} MiB at most", peak / MIB);
     assert_eq!(shop.rows_in(table), 0);
     assert!(peak < if matches!((kind, table), (Kind::Sqlite, "large")) { LARGE_SQLITE_MEMORY_MAX } else { MEMORY_MAX });
-    shop.server.run(&["queue", "purge", "orders"]).done();
+    shop.server.run(&["queue", "purge", "orders", "--discard"]).done();
 }

@@ -254,6 +254,14 @@ impl Server {
         Run::of(self.command(args).stdin(file))
     }
 
+    /// Like [`Server::run_with`], with a pipe, which a command cannot read twice. The input must fit into its buffer.
+    pub fn run_piped(&self, args: &[&str], input: &[u8]) -> Run {
+        let (reader, mut writer) = std::io::pipe().expect("a pipe");
+        writer.write_all(input).expect("it has room");
+        drop(writer);
+        Run::of(self.command(args).stdin(reader))
+    }
+
     /// Creates queues with the default settings.
     #[track_caller]
     pub fn with_queues(self, names: &[&str]) -> Server {

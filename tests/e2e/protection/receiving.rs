@@ -144,10 +144,13 @@ fn a_repeated_send_is_recognized_despite_its_random_bytes() {
         assert_eq!(send(line).json()["id"], send(line).json()["id"]);
     }
     assert_eq!(send("orders 2 --once order").code, Some(1));
-    let import = "send payroll --csv --producer may --key-from id --sign shop.key --encrypt";
+    let import = |key: &str| {
+        let line = format!("send payroll --csv --producer may {key} --sign shop.key --encrypt");
+        server.run_with(&line.split(' ').collect::<Vec<_>>(), b"id\n7\n8\n")
+    };
+    assert!(import("--key-from id").refused(2).contains("keys are not encrypted"));
     for _ in 0..2 {
-        let imported = server.run_with(&import.split(' ').collect::<Vec<_>>(), b"id\n7\n8\n");
-        assert!(imported.code == Some(0) && imported.stderr.contains("keys are not encrypted"), "{imported:?}");
+        import("--key may").done();
     }
     let bodies = server.run_line("receive payroll --verify --decrypt payroll.key --count 9");
     assert_eq!(bodies.ok(), "1\n{\"id\":7}\n{\"id\":8}\n");

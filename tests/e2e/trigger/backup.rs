@@ -79,6 +79,8 @@ fn refuses_an_incomplete_log(restored: &Server, missing: u32) {
     assert!(http_get(restored.address(), "/resource?name=ledger").contains(&warning));
     let declined = at_terminal(restored, "resource adopt ledger", "\n");
     assert!(declined.code == Some(1) && declined.text().contains(&warning), "{}", declined.text());
+    let in_script = restored.run(&["resource", "adopt", "ledger"]);
+    assert!(in_script.code == Some(1) && in_script.stderr.contains("pass --force"), "{in_script:?}");
 
     let problem = problem(restored);
     let suggested: Vec<&str> = problem.split('`').nth(1).unwrap().split(' ').skip(1).collect();

@@ -241,7 +241,7 @@ fn a_long_backlog_without_the_setting_gets_one_hint() {
         trigger.signal(rustix::process::Signal::TERM);
         let ended = trigger.end();
         assert_eq!(ended.stderr.matches("with batch = 100").count(), hints, "{}", ended.stderr);
-        server.run(&["queue", "purge", "shipments"]).ok();
+        server.run(&["queue", "purge", "shipments", "--discard"]).ok();
     }
 }
 

@@ -104,7 +104,7 @@ fn a_message_that_is_purged_or_received_without_the_database_is_missing() {
     drop(orders);
     let replay = start_replay(&server);
     server.run_line("receive orders").ok();
-    server.run_line("queue purge refunds").done();
+    server.run_line("queue purge refunds --discard").done();
     let _consumer = consumer(&server, "orders");
     let failed = replay.end().stderr;
     assert!(failed.contains("newer commits (1)") && failed.contains("4 messages missing"), "{failed}");
@@ -140,7 +140,10 @@ fn a_confirmation_warns_and_a_replay_or_a_move_can_follow() {
         confirmed.stderr.contains("3 of the 3 lost messages of queue refunds") && !confirmed.stderr.contains("orders")
     );
 
-    let replay = start_replay(&server);
+    let refused = server.run_line("resource replay ledger");
+    assert!(refused.code == Some(1) && refused.stderr.contains("--force") && !is_replaying(&server), "{refused:?}");
+    let replay = Running::start(&mut server.command(&["resource", "replay", "ledger", "--force"]));
+    until("the replay is running", || is_replaying(&server));
     send(&server, "orders", 6);
     assert!(server.run_line("resource replay ledger --cancel").done().contains("3 messages now behind the backlog"));
     assert!(replay.end().stderr.contains("3 messages left the replay"));

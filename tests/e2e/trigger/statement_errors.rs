@@ -18,7 +18,7 @@ fn assert_stopped(server: &Server, run: &Run, reason: &str) {
     let waiting = server.run(&["peek", "orders", "--output", "json"]).json();
     let attempts: Vec<&Value> = waiting.as_array().unwrap().iter().map(|message| &message["attempts"]).collect();
     assert_eq!((attempts, dead_letters(server).len()), (vec![&json!(0); 2], 0), "{refusal}");
-    server.run(&["queue", "purge", "orders"]).ok();
+    server.run(&["queue", "purge", "orders", "--discard"]).ok();
 }
 
 #[test]
@@ -155,7 +155,7 @@ fn p22_an_error_caused_by_message_data_is_not_a_statement_error() {
     ];
     for (statements, error) in table {
         assert_first_dead_lettered(&server, &run(&server, statements), error);
-        server.run(&["queue", "purge", "dead-letter"]).ok();
+        server.run(&["queue", "purge", "dead-letter", "--discard"]).ok();
     }
     let (server, _ledger) = sqlite::with_ledger("2", generated);
     assert_first_dead_lettered(&server, &run(&server, &["insert into made (id) values (:id)"]), "NOT NULL");

@@ -98,7 +98,7 @@ fn assert_no_values_stop(server: &Server, statements: &[&str], odd: &[&str]) {
         let handled = summary["committed"].as_u64().unwrap() + summary["dead_lettered"].as_u64().unwrap();
         assert_eq!(usize::try_from(handled).unwrap(), lines.lines().count(), "{statement}");
         assert!(server.bodies("shipments").last().unwrap().contains("\"id\": 2"), "{statement}");
-        server.run(&["queue", "purge", "shipments"]).ok();
+        server.run(&["queue", "purge", "shipments", "--discard"]).ok();
     }
 }
 

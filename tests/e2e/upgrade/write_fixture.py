@@ -193,7 +193,7 @@ def write_replay(hq, hf):
     db.executescript("delete from handfast_outcome; delete from booking")
     until(reports("at least 2 commits"))
     hq.run(f"resource confirm-loss {name}")
-    replay = hq.spawn(f"resource replay {name}")
+    replay = hq.spawn(f"resource replay {name} --force")
     until(reports("Messages left: 2"))
     commit()
     until(reports("Messages left: 1"))

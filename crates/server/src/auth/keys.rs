@@ -1,5 +1,7 @@
 //! Generates API keys (S5). A key is shown once; only its hash reaches the state machine and the disk (S14).
 
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
@@ -40,6 +42,14 @@ pub fn in_file(file: &Path) -> Result<String, NoKeyThere> {
     let failed = |cause| NoKeyThere::Read { file: file.to_owned(), cause };
     let key = fs::read_to_string(file).map_err(failed)?.trim().to_owned();
     if is_key(&key) { Ok(key) } else { Err(NoKeyThere::Form { file: file.to_owned() }) }
+}
+
+/// Stores a key durably, in a file that only the server's user can read.
+pub fn write_file(path: &Path, key: &str) -> io::Result<()> {
+    let mut file = fs::File::options().write(true).create(true).truncate(true).mode(0o600).open(path)?;
+    writeln!(file, "{key}")?;
+    file.sync_all()?;
+    fs::File::open(path.with_file_name("."))?.sync_all()
 }
 
 #[derive(Debug, thiserror::Error)]

@@ -110,7 +110,7 @@ impl Replay<'_> {
     /// consumed again, it ends the report.
     async fn run(&self, view: &LossView, force: bool) -> Result<v1::LossReport, Refused> {
         let _turn = self.service.replaying.lock().await;
-        if !force && !view.sharing.is_empty() {
+        if !force && (!view.sharing.is_empty() || view.may_be_dropped || view.confirmed.is_some()) {
             self.refuse_repeats(view, &self.count(view, Messages::Leave).await?.0).await?;
         }
         let before = self.ordered_replay().await?;
@@ -274,18 +274,25 @@ impl Replay<'_> {
     }
 }
 
-/// What an operator should know before the messages leave their journals.
-fn warnings(view: &LossView, tally: &Tally) -> Vec<String> {
+/// Why the rows of the journaled messages may be in this database although their commits are reported as lost.
+fn doubts(view: &LossView, tally: &Tally) -> Vec<String> {
     let Some(first) = tally.first_journaled() else { return Vec::new() };
     let is_confirmed = view.confirmed.as_ref().is_some_and(|loss| loss.numbers.contains(&first));
     let confirmed =
         "some of these commits were confirmed as lost earlier. Replay only if nobody has repaired their rows";
-    let later = format!(
-        "the database has newer commits ({}). The lost messages come after those, also in an ordered queue",
-        view.later_commits
-    );
-    let all = [(view.may_be_dropped, DROPPED_WARNING), (is_confirmed, confirmed), (view.later_commits > 0, &later)];
+    let all = [(view.may_be_dropped, DROPPED_WARNING), (is_confirmed, confirmed)];
     all.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text.to_owned()).collect()
+}
+
+/// What an operator should know before the messages leave their journals.
+fn warnings(view: &LossView, tally: &Tally) -> Vec<String> {
+    let later = (tally.first_journaled().is_some() && view.later_commits > 0).then(|| {
+        format!(
+            "the database has newer commits ({}). The lost messages come after those, also in an ordered queue",
+            view.later_commits
+        )
+    });
+    doubts(view, tally).into_iter().chain(later).collect()
 }
 
 fn unreplayed(report: &v1::LossReport) -> Vec<String> {

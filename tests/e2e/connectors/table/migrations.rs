@@ -54,7 +54,7 @@ fn assert_backlog_waits_for_partition(shop: &Shop, (workers, dead): (&str, usize
 
 /// The enum of `states` lacks the label `paid`, which `add` adds.
 fn assert_backlog_waits_for_label(shop: &Shop, add: &str) {
-    shop.server.run_line("queue purge dead-letter").done();
+    shop.server.run_line("queue purge dead-letter --discard").done();
     let mut trigger = Trigger::start(shop.booking("insert into states values (:id, :state)").args(["--workers", "2"]));
     // Without a success, an earlier trigger's failure would bring the alert before the circuit breaker has tripped.
     shop.send([r#"{"id": 10, "state": "new"}"#.to_owned()]);

@@ -12,13 +12,14 @@ use crate::rpc::convert;
 impl Replay<'_> {
     pub(super) async fn refuse_repeats(&self, view: &LossView, tally: &Tally) -> Result<(), Refused> {
         let repeats = self.repeats(view, tally).await?;
-        if repeats.is_empty() {
+        let restore = (!repeats.is_empty()).then(|| "restore the databases to the same point".to_owned());
+        let causes = Vec::from_iter(super::doubts(view, tally).into_iter().chain(repeats).chain(restore));
+        if causes.is_empty() {
             return Ok(());
         }
         let text = format!(
-            "{}. Restore the databases to the same point, or accept the repeated rows with: handfast resource replay {} \
-             --force",
-            repeats.join("; "),
+            "{}. To accept repeated rows, run: handfast resource replay {} --force",
+            causes.join("; "),
             self.name
         );
         Err(Box::new(convert::refused(Code::Invalid, text)))
