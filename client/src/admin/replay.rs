@@ -112,8 +112,8 @@ impl Handfast {
     }
 
     /// Starts or continues the replay of a final report, which then runs in the server. Once it has ended, another call
-    /// ends the report if every message has committed. It is refused if it would repeat work at another database, which
-    /// has not lost the same commits.
+    /// ends the report if every message has committed. It is refused if it may repeat work: at another database, after
+    /// the loss was confirmed, or after Handfast's tables were missing.
     pub async fn replay_lost(&self, resource: &str) -> Result<LossReport, RequestError> {
         self.ask_replay(resource, Step::Run).await
     }

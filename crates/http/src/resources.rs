@@ -99,7 +99,7 @@ pub async fn replay(caller: Caller, ResourceInPath(name): ResourceInPath) -> Res
     Ok(Json(caller.client().await?.replay_lost(&name).await?.into()))
 }
 
-/// Does the same even if that repeats work at another database, which has not lost the same commits.
+/// Does the same even if that may repeat work: at another database, or of commits that may be repaired or not lost.
 #[utoipa::path(
     post, path = "/resources/{resource}/force-replay", tag = "operation", operation_id = "forceReplay",
     params(ResourceInPath),
