@@ -8,7 +8,7 @@ use super::{CommandError, Ended, Options};
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Open the link in a browser within ten minutes. The link works once and starts a 12-hour console session with the \
-permissions of the user who ran this command. A server without users requires no login on loopback: open \
+permissions of the user who ran this command. A server without users requires no login of its own Unix user: open \
 http://127.0.0.1:1801 directly.
 
 Examples:

@@ -21,7 +21,7 @@ use super::stop_signal::stop_signal;
 use super::{CommandError, Ended, Options, environment, finish};
 use crate::server::{
     HostName, MemberAddress, MemberList, PublicAddress, RESERVE_BYTES_MIN, ReportQueue, Role, ServeOptions, Server,
-    ServerBuilder,
+    ServerBuilder, TrustedGroup,
 };
 
 #[derive(Debug, clap::Args)]
@@ -122,6 +122,10 @@ pub struct Common {
     /// Additional Unix socket to listen on; anyone who can open it is an administrator
     #[arg(long, env = "HANDFAST_SOCKET", value_name = "FILE")]
     pub socket: Option<PathBuf>,
+    /// Unix group whose members have full access on loopback without a key, while the server has no users; repeat the
+    /// flag or separate names with commas
+    #[arg(long = "trusted-group", env = "HANDFAST_TRUSTED_GROUP", value_name = "GROUP", value_delimiter = ',')]
+    pub trusted_groups: Vec<TrustedGroup>,
     /// Form a cluster with the servers at these addresses, which include this one; all need the same list
     #[arg(long, env = "HANDFAST_CLUSTER", value_name = "HOST:PORT,...")]
     #[arg(requires = "cluster_secret_file", conflicts_with = "join")]
@@ -242,6 +246,7 @@ impl Common {
         if let Some(name) = self.first_user {
             builder = builder.first_user(name, self.first_user_key);
         }
+        builder = builder.trusted_groups(self.trusted_groups);
         match self.socket {
             Some(path) => builder.socket(path),
             None => builder,

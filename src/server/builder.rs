@@ -11,6 +11,7 @@ use super::serve::{ServeError, ServeOptions, Server};
 use handfast_server::cluster::discovery::MemberList;
 use handfast_server::cluster::{ClusterSettings, MemberAddress};
 use handfast_server::net::host_names::{HostName, PublicAddress};
+use handfast_server::net::local_accounts::TrustedGroup;
 use handfast_server::reports::{ReportQueue, Reporting};
 
 #[derive(Debug, Clone, Default)]
@@ -23,6 +24,7 @@ pub struct ServerBuilder {
     pub(super) allows_ca_export: bool,
     pub(super) discovery_token_file: Option<PathBuf>,
     pub(super) socket: Option<PathBuf>,
+    pub(super) trusted_groups: Vec<TrustedGroup>,
     pub(super) first_user: Option<FirstUser>,
     pub(super) name: Option<RemoteName>,
     pub(super) cluster: ClusterSettings,
@@ -102,6 +104,13 @@ impl ServerBuilder {
     #[must_use]
     pub fn socket(mut self, path: PathBuf) -> ServerBuilder {
         self.socket = Some(path);
+        self
+    }
+
+    /// Admits the members of these Unix groups on loopback without a key, while the server has no users.
+    #[must_use]
+    pub fn trusted_groups(mut self, groups: impl IntoIterator<Item = TrustedGroup>) -> ServerBuilder {
+        self.trusted_groups.extend(groups);
         self
     }
 

@@ -16,6 +16,7 @@ pub use handfast_server::cluster::discovery::{ListInvalid, MemberList};
 pub use handfast_server::cluster::{ClusterError, MemberAddress, NotAMemberAddress};
 pub use handfast_server::limits::RESERVE_BYTES_MIN;
 pub use handfast_server::net::host_names::{HostName, NotAHostName, PublicAddress};
+pub use handfast_server::net::local_accounts::TrustedGroup;
 pub use handfast_server::net::tls_error::TlsError;
 pub use handfast_server::reports::ReportQueue;
 pub use handfast_server::storage::data_directory::{DataDirectory, DirectoryError};

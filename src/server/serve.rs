@@ -238,6 +238,7 @@ async fn open_site(options: ServeOptions, mut settings: ServerBuilder) -> Result
         max_stored: settings.max_stored,
         discovery: discovery.clone(),
         expects_users: definitions.as_ref().is_some_and(|file| file.has_users()),
+        trusted_groups: settings.trusted_groups.clone().into(),
     };
     let directory = match (&cluster.join, &discovery) {
         (Some(address), _) if locked.identity()?.is_none() => {

@@ -104,7 +104,7 @@ impl State {
 
 /// Queries for authentication and for listing users and permissions.
 impl State {
-    /// Whether a user or an issuer has ever been added. Until then, a loopback address requires no key (S3). Removing
+    /// Whether a user or an issuer has ever been added. Until then, trusted Unix users need no key (S3). Removing
     /// the last user or key does not disable authentication again.
     pub fn has_users(&self) -> bool {
         self.has_had_issuer || self.members.values().any(|member| member.kind == Kind::User)

@@ -8,7 +8,7 @@ use std::process::{Child, ChildStdout, Stdio};
 
 use tempfile::TempDir;
 
-use crate::harness::{Run, Running, free_port, handfast};
+use crate::harness::{Run, Running, Server, free_port, handfast};
 
 struct NetworkServer {
     process: Child,
@@ -270,4 +270,25 @@ fn s3_a_first_user_closes_loopback() {
     assert!(metrics.starts_with("HTTP/1.1 401 ") && metrics.contains("set HANDFAST_KEY"), "{metrics}");
     assert!(crate::harness::http_get(server.address(), "/health").starts_with("HTTP/1.1 200 "));
     assert!(added.text().contains(&elsewhere));
+}
+
+/// Only root can act as another user.
+#[test]
+fn s3_another_unix_user_needs_a_key_on_loopback() {
+    use std::os::unix::process::CommandExt;
+    const NOBODY: u32 = 65534;
+    if !rustix::process::geteuid().is_root() {
+        return;
+    }
+    let status = |server: &Server, header: &str| {
+        let mut curl = std::process::Command::new("curl");
+        curl.args(["-q", "--silent", "--noproxy", "*", "--output", "/dev/null", "--write-out", "%{http_code}"]);
+        curl.args(["--header", header, &format!("http://{}/v1/queues", server.address())]);
+        String::from_utf8(curl.uid(NOBODY).gid(NOBODY).output().unwrap().stdout).unwrap()
+    };
+    let group = nix::unistd::Group::from_gid(NOBODY.into()).unwrap().unwrap().name;
+    assert_eq!(status(&Server::start_with(&["--trusted-group", &group]), "Accept: */*"), "200");
+    let server = Server::start();
+    assert_eq!(status(&server, "Accept: */*"), "401");
+    assert_eq!(status(&server, &format!("Authorization: Bearer {}", server.add_user(&["shop"]))), "200");
 }

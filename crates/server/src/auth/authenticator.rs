@@ -30,7 +30,7 @@ const PROXY_HEADERS: [&str; 6] =
 pub enum ListenerKind {
     /// A Unix socket, used by the local administrator: the server's own OS user or root. No key is required (S20).
     Own,
-    /// A loopback address. Credentials are required once a user exists (S3).
+    /// A loopback address. Credentials are required of strangers, and of all once a user exists (S3).
     Loopback,
     /// Any other address. Credentials are always required, so all clients are refused until a user exists.
     Network,
@@ -64,6 +64,8 @@ impl Origin {
 #[derive(Debug, Clone)]
 pub struct ConnectionInfo {
     pub listener_kind: ListenerKind,
+    /// The client is on loopback, but its Unix user is not one that a server without users admits (S3).
+    pub is_stranger: bool,
     pub peer: Peer,
     /// The client's address; `None` for a local socket.
     pub from: Option<IpAddr>,
@@ -166,7 +168,10 @@ pub enum AuthError {
         "authentication required: set HANDFAST_KEY; an administrator can create a key with: handfast user add NAME"
     )]
     MissingCredentials,
-    #[error("this server has no users yet; create the first user on the server's host with: handfast user add NAME")]
+    #[error(
+        "this server has no users yet, and admits only local administrators without a key; as one of them, create a \
+         user and its key with: handfast user add NAME"
+    )]
     NoUsers,
     #[error("this server has not applied the definitions with its users yet; see on its host: handfast member list")]
     AwaitsUsers,
@@ -332,7 +337,9 @@ impl Authenticator {
             }
             ListenerKind::Own if !is_forwarded => Credential::Own,
             _ if self.expects_users && !users.has_users() => return Err(AuthError::AwaitsUsers),
-            ListenerKind::Loopback if !users.has_users() && !is_forwarded => Credential::Open,
+            ListenerKind::Loopback if !users.has_users() && !is_forwarded && !connection_info.is_stranger => {
+                Credential::Open
+            }
             _ if !users.has_users() => return Err(AuthError::NoUsers),
             _ => shown(&users, connection_info, headers, now)?,
         };
@@ -494,6 +501,7 @@ mod tests {
     fn connection_info(listener_kind: ListenerKind) -> ConnectionInfo {
         ConnectionInfo {
             listener_kind,
+            is_stranger: false,
             peer: Peer::Local,
             from: None,
             origin: Origin::direct(Origin::LOCAL_SOCKET),

@@ -54,6 +54,7 @@ pub use local_member::{LocalMember, MemberPort, RaftThread};
 pub use profile::{ClusterSettings, MemberAddress, NotAMemberAddress, Profile};
 
 use crate::limits::HEALTHY_BEHIND_MAX;
+use crate::net::local_accounts::LocalAccounts;
 use crate::runtime::clock_watch;
 use crate::runtime::core_thread::Core;
 
@@ -92,6 +93,10 @@ impl Cluster {
             first_join,
             comparing: Mutex::new(()),
         }
+    }
+
+    pub(crate) fn local_accounts(&self) -> LocalAccounts {
+        LocalAccounts { groups: Arc::clone(&self.profile.trusted_groups), users: self.core.users() }
     }
 
     /// Whether this server belongs to a cluster. It stays a member when all others have been removed.

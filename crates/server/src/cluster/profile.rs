@@ -15,6 +15,7 @@ use super::discovery::{Discovery, MemberList};
 use super::registry::Descriptions;
 use crate::limits::ELECTION_TIMEOUT_DEFAULT;
 use crate::net::host_names::PublicAddress;
+use crate::net::local_accounts::TrustedGroup;
 use crate::runtime::core_thread::Core;
 use crate::runtime::role::Role;
 use crate::storage::data_directory::host_name;
@@ -125,6 +126,7 @@ pub struct Profile {
     pub discovery: Option<Arc<Discovery>>,
     /// Whether the file of `--definitions` has users.
     pub expects_users: bool,
+    pub trusted_groups: Arc<[TrustedGroup]>,
 }
 
 impl Profile {

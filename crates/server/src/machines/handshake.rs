@@ -117,8 +117,9 @@ impl Machines {
     }
 
     async fn answer(&self, stream: std::net::TcpStream, slot: &UnauthenticatedConnection) -> io::Result<()> {
-        let is_local = self.may_waive_token() && stream.peer_addr()?.ip().to_canonical().is_loopback();
-        let (mut stream, key, caller) = in_time(self.identify(TcpStream::from_std(stream)?)).await?;
+        let stream = TcpStream::from_std(stream)?;
+        let is_local = self.may_waive_token(&stream).await;
+        let (mut stream, key, caller) = in_time(self.identify(stream)).await?;
         match caller {
             Caller::Machine(machine) => {
                 slot.mark_authenticated();
@@ -179,8 +180,11 @@ impl Machines {
         stored.ok().and_then(|directory| directory.clone()).ok_or_else(|| io::Error::other("this server has left"))
     }
 
-    pub(super) fn may_waive_token(&self) -> bool {
-        self.is_loopback_only() && !self.profile.awaits_users(&self.core)
+    pub(super) async fn may_waive_token(&self, caller: &TcpStream) -> bool {
+        self.is_loopback_only()
+            && !self.profile.awaits_users(&self.core)
+            && caller.peer_addr().is_ok_and(|caller| caller.ip().to_canonical().is_loopback())
+            && !self.cluster.local_accounts().is_stranger_at(caller.peer_addr(), caller.local_addr()).await
     }
 
     /// Whether no other host can reach this server, not even through a proxy that it knows of.

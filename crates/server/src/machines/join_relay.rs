@@ -18,10 +18,10 @@ impl Machines {
         }
         let leader = self.cluster.other_leader().ok_or_else(|| io::Error::other("there is no leader"))?;
         let mut upstream = TcpStream::connect(&leader.address).await?;
-        let is_loopback = |stream: &TcpStream| stream.peer_addr().map(|peer| peer.ip().to_canonical().is_loopback());
         // Such a leader admits local callers without a token, and would take this member for the caller.
-        let needs_no_token = leader.url.starts_with("http://") && is_loopback(&upstream)?;
-        if needs_no_token && !(self.may_waive_token() && is_loopback(&stream)?) {
+        let needs_no_token =
+            leader.url.starts_with("http://") && upstream.peer_addr()?.ip().to_canonical().is_loopback();
+        if needs_no_token && !self.may_waive_token(&stream).await {
             return Err(io::Error::other("the leader would waive the token, and this member would not"));
         }
         upstream.set_nodelay(true)?;

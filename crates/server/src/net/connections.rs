@@ -26,6 +26,7 @@ use self::greeting::{Greeted, Peers, greet};
 use super::descriptors;
 use super::handshakes::Handshakes;
 use super::joining::LIVE_PATH;
+use super::local_accounts::LocalAccounts;
 use super::local_listener::{Listening, LocalListener};
 use super::log_throttle::LogThrottle;
 use super::refusals::too_many_connections;
@@ -117,7 +118,7 @@ impl Listeners {
             Some(MemberPort { member, relayed }) => (Some(member), relayed),
             None => (None, mpsc::channel(1).1),
         };
-        let connections = Connections::new(self.listener_kind, pages, member.is_some());
+        let connections = Connections::new(self.listener_kind, pages, cluster.local_accounts(), member.is_some());
         let refusals = [(); 3].map(|()| Arc::new(Semaphore::new(REFUSALS_MAX)));
         // Dropping this set closes the connections that have not sent their first byte or finished their handshake.
         let mut greeted = JoinSet::new();
@@ -127,12 +128,18 @@ impl Listeners {
                 accepted = with_permit(&refusals[0], port.accept()) => accepted.map(|((stream, from), permit)| {
                     // A response of several segments must not wait for the client to acknowledge the first ones.
                     stream.set_nodelay(true).ok();
-                    if let Some(admission) = connections.admit(&stream, self.listener_kind, Some(from), permit) {
+                    if let Some(mut admission) = connections.admit(&stream, self.listener_kind, Some(from), permit) {
                         let warnings = Arc::clone(&connections.warnings);
                         let machines = machines.is_in_directory().then(|| Arc::clone(&machines));
                         let listed = cluster.has_discovery().then(|| Arc::clone(&cluster));
                         let peers = Peers { member: member.clone(), machines, listed };
-                        greeted.spawn(greet(stream, admission, tls.clone(), peers, warnings));
+                        let (tls, accounts) = (tls.clone(), connections.accounts.clone());
+                        greeted.spawn(async move {
+                            let info = &mut admission.connection_info;
+                            info.is_stranger = info.listener_kind == ListenerKind::Loopback
+                                && accounts.is_stranger_at(Ok(from), stream.local_addr()).await;
+                            greet(stream, admission, tls, peers, warnings).await
+                        });
                     }
                 }),
                 accepted = with_permit(&refusals[1], accept(local.as_ref())) => {
@@ -212,6 +219,7 @@ impl Admission {
 struct Connections {
     http: auto::Builder<TokioExecutor>,
     pages: Routers,
+    accounts: LocalAccounts,
     /// The router that is used while the server has too many connections.
     full: Router,
     connections: UnauthenticatedConnections,
@@ -224,10 +232,11 @@ struct Connections {
 }
 
 impl Connections {
-    fn new(listener_kind: ListenerKind, pages: Routers, is_member: bool) -> Connections {
+    fn new(listener_kind: ListenerKind, pages: Routers, accounts: LocalAccounts, is_member: bool) -> Connections {
         Connections {
             http: http(listener_kind),
             pages,
+            accounts,
             full: Router::new().route(LIVE_PATH, get(async || "running\n")).fallback(too_many_connections),
             connections: UnauthenticatedConnections::default(),
             warnings: Arc::default(),
@@ -266,6 +275,7 @@ impl Connections {
         let address = from.map(|from| SocketAddr::new(from.ip().to_canonical(), from.port()).to_string());
         let connection_info = ConnectionInfo {
             listener_kind,
+            is_stranger: false,
             peer,
             from: from.map(|from| from.ip()),
             origin: Origin::direct(address.as_deref().unwrap_or(Origin::LOCAL_SOCKET)),
@@ -299,7 +309,9 @@ impl Connections {
     }
 
     fn serve_local(&self, stream: UnixStream, listener_kind: ListenerKind, permit: OwnedSemaphorePermit) {
-        if let Some(admission) = self.admit(&stream, listener_kind, None, permit) {
+        if let Some(mut admission) = self.admit(&stream, listener_kind, None, permit) {
+            admission.connection_info.is_stranger = listener_kind == ListenerKind::Loopback
+                && stream.peer_cred().ok().is_none_or(|client| self.accounts.is_stranger(client.uid()));
             self.answer(stream, admission, &self.pages.served);
         }
     }
@@ -321,6 +333,7 @@ impl Connections {
         let unauthenticated = Arc::new(self.connections.local());
         let connection_info = ConnectionInfo {
             listener_kind,
+            is_stranger: false,
             peer: Peer::Remote,
             from: arrival.from.parse().ok(),
             origin: arrival.origin(),
@@ -369,8 +382,8 @@ impl Connections {
 fn arrival(connection: &ConnectionInfo, chain: &[Bytes]) -> Arrival {
     let listener = match connection.listener_kind {
         ListenerKind::Own => Listener::Own,
-        ListenerKind::Loopback => Listener::Loopback,
-        ListenerKind::Network => Listener::Network,
+        ListenerKind::Loopback if !connection.is_stranger => Listener::Loopback,
+        ListenerKind::Loopback | ListenerKind::Network => Listener::Network,
     };
     let from = connection.from.map(|from| from.to_string()).unwrap_or_default();
     let address = connection.origin.address.to_string();

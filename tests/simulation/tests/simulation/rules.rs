@@ -799,10 +799,11 @@ const RULES: &[(&str, &str, &[&str])] = &[
         &["authorizes-only-at-connect", "skips-permission-check"],
     ),
     (
-        "S25",
-        "the first sender can read and purge everything that other users send to that queue",
-        &["gives-outgoing-to-sender"],
+        "S3",
+        "every account on the host is an administrator",
+        &["tests/e2e/cli/network.rs::s3_another_unix_user_needs_a_key_on_loopback"],
     ),
+    ("S25", "any user writes to the remote with this server's key", &["gives-outgoing-to-sender"]),
     (
         "S26",
         "an intern moves the cashier's note to a queue that only the cashier may write to",
