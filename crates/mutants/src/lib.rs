@@ -74,7 +74,7 @@ mutants! {
     AdmitsOtherQueues = "admits-other-queues",
     /// Any message can be moved into a queue that requires signatures (S22).
     MovesIntoSigned = "moves-into-signed",
-    /// The first sender to a queue of a remote becomes the owner of the outgoing queue (S25).
+    /// A user without a grant may be the first to send to a queue of a remote (S25).
     GivesOutgoingToSender = "gives-outgoing-to-sender",
     /// A message that another user has passed on is authorized for its sender (S26).
     AuthorizesFirstSender = "authorizes-first-sender",

@@ -319,8 +319,7 @@ impl State {
         self.queue_changes += u64::from(!is_temporary);
         let change = SettingChange::of(&command, creator);
         let result = self.queue.apply(overlay, now, command)?;
-        let administrators_own = self.identity.is_some_and(|identity| identity.level >= OUTGOING_UNOWNED_LEVEL)
-            && !is(Mutant::GivesOutgoingToSender);
+        let administrators_own = self.identity.is_some_and(|identity| identity.level >= OUTGOING_UNOWNED_LEVEL);
         match (&result, creator, deleted) {
             (Ok(queue::Done::Created(queue)), sender, _) if queue.is_outgoing() && administrators_own => {
                 self.access.outgoing_queue_created(overlay, On(queue.0), sender);

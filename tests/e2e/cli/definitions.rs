@@ -86,8 +86,10 @@ fn a_file_and_its_export_create_the_outgoing_queues_that_they_name() {
         file = export(&server);
         let sends =
             |queue| server.command(&["send", queue, "1"]).env("HANDFAST_KEY", &key).output().unwrap().status.success();
-        assert_eq!([sends("pay@r"), sends("other@r")], [false, true]);
-        assert_eq!(["bare@r", "owned@r", "default@r", "bad@r"].map(sends), [false; 4]);
+        assert_eq!(["pay@r", "other@r", "bare@r", "owned@r", "default@r", "bad@r"].map(sends), [false; 6]);
+        for queue in ["pay@r", "bare@r", "owned@r", "default@r"] {
+            assert!(file.contains(queue), "{file}");
+        }
         let refusal = server.command(&["send", "bare@r", "1"]).env("HANDFAST_KEY", &key).output().unwrap().stderr;
         assert!(String::from_utf8_lossy(&refusal).contains("handfast queue grant bare@r USER"));
     }

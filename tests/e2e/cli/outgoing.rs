@@ -24,7 +24,7 @@ fn rights(server: &Server) -> Value {
 }
 
 #[test]
-fn the_first_sender_may_send_and_nothing_else() {
+fn only_a_grant_lets_a_user_send_and_nothing_else() {
     let server = with_remote();
     let guest = user(&server, "guest");
     let attempts: [&[&str]; 2] = [
@@ -32,6 +32,8 @@ fn the_first_sender_may_send_and_nothing_else() {
         &["queue", "grant", "payroll@berlin", "guest", "FullControl"],
     ];
     attempts.iter().for_each(|args| assert_eq!(guest(args).code, Some(1), "{args:?}"));
+    assert_eq!(guest(&["send", "payroll@berlin", "0"]).code, Some(1));
+    server.run(&["queue", "grant", "payroll@berlin", "guest", "WriteMessage"]).done();
     guest(&["send", "payroll@berlin", "1"]).done();
     guest(&["send", "payroll@berlin", "2"]).done();
     let later: [&[&str]; 2] = [&["peek", "payroll@berlin"], &["queue", "purge", "payroll@berlin", "--discard"]];

@@ -185,7 +185,7 @@ fn p87_over_tls_a_remote_delivers_only_to_what_senders_have_opened() {
 
     let shop = plant.add_user(&["shop"]);
     let as_shop = |args: &[&str]| Run::of(plant.command(args).env("HANDFAST_KEY", &shop));
-    plant.run(&["queue", "grant", "answers", "shop", "WriteMessage"]).done();
+    plant.run_all(&["queue grant answers shop WriteMessage", "queue grant shipments@berlin shop WriteMessage"]);
     for queue in ["answers", "payroll"] {
         as_shop(&["send", "shipments@berlin", "x", "--response-queue", queue, "--wait-reached", "60s"]).done();
     }

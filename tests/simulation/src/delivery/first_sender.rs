@@ -1,4 +1,4 @@
-//! Checks that a user without grants gains no permissions by being the first to send to a remote queue (S25, A50).
+//! Checks that a user without grants cannot send to a remote queue, before or after its first message (S25, A50).
 
 use handfast_access as access;
 use handfast_protocol::{ConnectionId, UserId, UserName};
@@ -20,6 +20,7 @@ impl Ends {
             Request::Queue(leader::Request::Send { xid: None, producer: None, messages })
         };
         let first = self.is_accepted(guest, send());
+        self.is_accepted(UserId::ADMINISTRATOR, send());
         // The same has to follow from the log.
         let kept = self.draw(4) as usize;
         self.plant.crash(self.now, 0, kept);
@@ -33,7 +34,7 @@ impl Ends {
         };
         let purge = leader::Request::Purge { name: payroll(), to_dead_letter: false };
         let later = [send(), Request::Queue(peek), Request::Queue(purge)].map(|req| self.is_accepted(guest, req));
-        if first && later == [true, false, false] {
+        if !first && later == [false; 3] {
             return Ok(());
         }
         Err(Violation {
