@@ -46,18 +46,6 @@ impl Plan {
         Plan::of(client, Plan::parse(file).await?).await
     }
 
-    /// Like [`Plan::new`], but a paused queue stays paused. An operator may have paused it for the very deployment that
-    /// applies the file.
-    pub async fn keeping_paused(client: &Handfast, file: &[u8]) -> Result<Plan, DefinitionsError> {
-        let mut file = Plan::parse(file).await?;
-        for (name, now) in server::read_for(client, &file).await?.queues {
-            if let Some(queue) = file.queues.get_mut(&name).filter(|_| now.settings.closed.to_receives()) {
-                queue.settings.closed = queue.settings.closed.with_receives_paused(true);
-            }
-        }
-        Plan::of(client, file).await
-    }
-
     /// Like [`Plan::new`], for the part of the file that [`Definitions::for_test`] keeps. Remotes get no address.
     pub async fn for_test(client: &Handfast, file: &[u8]) -> Result<Plan, DefinitionsError> {
         Plan::of(client, Plan::parse(file).await?.for_test(|_| String::new())).await
@@ -87,7 +75,7 @@ impl Plan {
         let revision = client.configuration_revision().await?;
         let server = server::read_for(client, &file).await?;
         off_thread(move || {
-            let comparison = Comparison { file: &file, server: &server };
+            let comparison = Comparison { file: &with_pauses(&file, &server), server: &server };
             comparison.check()?;
             let steps = steps_of(&comparison, revision.is_some())?;
             Ok(Plan { steps, file, revision })
@@ -242,6 +230,19 @@ fn fitting<'a>(steps: impl IntoIterator<Item = &'a Step>) -> Vec<Ask> {
         (count <= CONFIGURE_CHANGES_MAX && bytes <= CONFIGURE_BYTES_MAX).then_some(ask)
     };
     steps.into_iter().map_while(encode).collect()
+}
+
+/// Returns the file with the server's pauses: an operator may have paused a queue for the very deployment that applies
+/// it. A topic that is closed both ways is how an interrupted plan in parts leaves one, so that is opened.
+fn with_pauses(file: &Definitions, server: &Definitions) -> Definitions {
+    let mut file = file.clone();
+    for (name, queue) in &mut file.queues {
+        let Some(now) = server.queues.get(name).map(|now| &now.settings) else { continue };
+        if now.closed.to_receives() && !(now.topic && now.closed.to_sends()) {
+            queue.settings.closed = queue.settings.closed.with_receives_paused(true);
+        }
+    }
+    file
 }
 
 /// A remote shares its part with the steps for its queues, because the first sender to one would keep WriteMessage (S25).

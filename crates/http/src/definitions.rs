@@ -38,7 +38,7 @@ pub struct ApplyQuery {
     /// Only list the changes.
     #[param(value_type = Option<bool>)]
     dry_run: Option<String>,
-    /// Leave paused queues paused.
+    /// Has no effect: paused queues always stay paused. The Java client 0.1 sends it.
     #[param(value_type = Option<bool>)]
     keep_paused: Option<String>,
 }
@@ -61,16 +61,12 @@ pub async fn apply(
     body: Body,
 ) -> Result<Json<DefinitionsApplied>, Problem> {
     let dry_run = flag("dry-run", wanted.dry_run.as_deref())?;
-    let keeps_paused = flag("keep-paused", wanted.keep_paused.as_deref())?;
+    flag("keep-paused", wanted.keep_paused.as_deref())?;
     // Parsing takes much more memory than the file, and precedes any check of permissions.
     let content = if caller.is_administrator() { Content::Definitions } else { Content::Json };
     let file = gateway.bodies.take(caller.user(), content, &headers, body).await?;
     let client = caller.client().await?;
-    let plan = if keeps_paused {
-        Plan::keeping_paused(&client, &file.bytes).await?
-    } else {
-        Plan::new(&client, &file.bytes).await?
-    };
+    let plan = Plan::new(&client, &file.bytes).await?;
     let changes =
         if dry_run { plan.check(&client).await.map(|_| plan.changes())? } else { plan.apply(&client).await? };
     Ok(Json(DefinitionsApplied { dry_run, changes }))

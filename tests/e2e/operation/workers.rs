@@ -76,14 +76,12 @@ async fn prefetching_passes_neither_limit() {
 }
 
 #[tokio::test]
-async fn an_application_that_applies_its_definitions_can_leave_a_queue_paused() {
+async fn a_file_of_definitions_leaves_a_queue_paused() {
     let (server, handfast) = with_orders(&[]).await;
     handfast.set_paused("orders", true).await.unwrap();
-    for (query, is_paused) in [("?keep-paused=true", true), ("", false)] {
-        request(&server, &format!("POST /v1/definitions{query}"), "queues = { orders.label = 'new', other = {} }");
-        let queue = server.queue("orders");
-        assert!(queue["paused"] == is_paused && queue["label"] == "new", "{queue}");
-    }
+    request(&server, "POST /v1/definitions", "queues = { orders.label = 'new', other = {} }");
+    let queue = server.queue("orders");
+    assert!(queue["paused"] == true && queue["label"] == "new", "{queue}");
 }
 
 const PRODUCTION: &str = r#"

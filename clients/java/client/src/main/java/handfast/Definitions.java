@@ -35,7 +35,7 @@ final class Definitions {
     }
 
     private static HttpURLConnection open(Server server, Address address) throws IOException {
-        URI uri = URI.create((address.tls() ? "https://" : "http://") + address + "/v1/definitions?keep-paused=true");
+        URI uri = URI.create((address.tls() ? "https://" : "http://") + address + "/v1/definitions");
         HttpURLConnection http = (HttpURLConnection) uri.toURL().openConnection(Proxy.NO_PROXY);
         if (http instanceof HttpsURLConnection secure) {
             server.trust().configure(secure);
