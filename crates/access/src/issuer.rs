@@ -17,8 +17,7 @@ pub struct IssuerSettings {
     pub groups_claim: Option<String>,
     /// Certificates in PEM, which replace the system's CAs.
     pub ca: Option<String>,
-    /// A change without it keeps the value. Issuers from before feature level 30 have none, so read it with
-    /// [`Issuer::has_bare_client_ids`].
+    /// A change without it keeps the value. Issuers from before feature level 30 have none, which means false.
     pub bare_client_ids: Option<bool>,
 }
 
@@ -32,14 +31,9 @@ pub struct Issuer {
 }
 
 impl Issuer {
-    /// Whether a client whose ID is in `sub` has that subject, which a person can have too (S45). Before the setting
-    /// existed, any binding with the prefix turned that off.
+    /// Whether a client whose ID is in `sub` has that subject, which a person can have too (S45).
     pub fn has_bare_client_ids(&self) -> bool {
-        self.settings.bare_client_ids.unwrap_or_else(|| {
-            let clients = self.accounts.range(CLIENT_PREFIX.to_owned()..);
-            let mut clients = clients.take_while(|(subject, _)| subject.starts_with(CLIENT_PREFIX));
-            !clients.any(|(_, account)| matches!(account, Account::Bound(_)))
-        })
+        self.settings.bare_client_ids == Some(true)
     }
 
     /// Returns the groups to which a value of the groups claim is mapped.

@@ -1,7 +1,6 @@
 //! Issuers in a cluster that is being upgraded.
 
 use handfast_access::{self as access, IssuerChange, IssuerSettings};
-use handfast_protocol::UserName;
 use handfast_queue::leader::RequestRefused;
 use handfast_state_machine::Request;
 use handfast_state_machine::limits::CLIENT_IDS_LEVEL;
@@ -22,7 +21,7 @@ fn are_bare(world: &World, issuer: &str) -> bool {
 }
 
 #[test]
-fn s45_an_older_issuer_keeps_its_subjects_until_it_has_the_setting() {
+fn s45_an_older_issuer_separates_clients_unless_it_gets_the_setting() {
     let mut world = World::at_level(CLIENT_IDS_LEVEL - 1);
     world.get(set("old", None)).unwrap();
     assert_eq!(world.get(set("old", Some(false))), Err(RequestRefused::NeedsLevel { level: CLIENT_IDS_LEVEL }.into()));
@@ -30,14 +29,8 @@ fn s45_an_older_issuer_keeps_its_subjects_until_it_has_the_setting() {
     let mut world = world.crash(0);
     world.get(set("old", None)).unwrap();
     world.get(set("new", None)).unwrap();
-    assert_eq!([are_bare(&world, "old"), are_bare(&world, "new")], [true, false]);
-
-    let user = UserName::new("billing").unwrap();
-    let bind =
-        |remove| change("old", IssuerChange::Bind { subject: "client_id:billing".into(), user: user.clone(), remove });
-    world.get(bind(false)).unwrap();
-    assert!(!are_bare(&world, "old"));
-    world.get(set("old", Some(false))).unwrap();
-    world.get(bind(true)).unwrap();
-    assert!(!are_bare(&world, "old"));
+    assert_eq!([are_bare(&world, "old"), are_bare(&world, "new")], [false, false]);
+    world.get(set("old", Some(true))).unwrap();
+    world.get(set("old", None)).unwrap();
+    assert!(are_bare(&world, "old"));
 }

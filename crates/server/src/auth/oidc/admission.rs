@@ -2,7 +2,7 @@
 //! a new signing key, or for the log entry that stores its groups.
 
 use std::net::IpAddr;
-use std::sync::{Arc, Once};
+use std::sync::Arc;
 
 use futures_util::future::join_all;
 use handfast_access::{GroupsClaim, Issuer, IssuerChange, IssuerSettings, Refused, Request as Access, State};
@@ -113,15 +113,6 @@ impl Authenticator {
         claims.check_access(&issuer.settings)?;
         claims.separate_client(issuer)?;
         let holder = claims.holder(issuer);
-        if holder.has_bare_client_id && issuer.settings.bare_client_ids.is_none() {
-            static WARNED: Once = Once::new();
-            WARNED.call_once(|| {
-                tracing::warn!(
-                    "a client of issuer {name} can pass for a person whose subject is its ID; decide that with: \
-                     handfast issuer add --bare-client-ids"
-                );
-            });
-        }
         Ok((TokenCredential::new(name, &issuer.settings, &holder, claims.ends), holder))
     }
 

@@ -32,8 +32,6 @@ pub fn issuer_change(name: String, change: IssuerChange) -> Request {
 
 pub fn encode_issuer(users: &State, name: &str, issuer: &Issuer, status: ProviderStatus) -> v1::IssuerStatus {
     let IssuerSettings { url, audience, console_client, groups_claim, ca, bare_client_ids } = issuer.settings.clone();
-    // An older issuer reports no `false` that depends on its bindings, so that definitions store the value.
-    let bare_client_ids = bare_client_ids.or(issuer.has_bare_client_ids().then_some(true));
     let name_of = |id| users.name_of(id).to_string();
     let accounts = issuer.accounts.iter().map(|(subject, account)| v1::IssuerAccount {
         subject: subject.clone(),
