@@ -1,6 +1,8 @@
 //! Reduces a database's error to its code. The text may quote a message's values, which must not reach a server or a
 //! log if the message was encrypted (S24).
 
+use std::borrow::Cow;
+
 /// SQLite's errors have no code in their text, so these beginnings stand for one.
 const SQLITE_KINDS: [&str; 7] = [
     "UNIQUE constraint failed",
@@ -20,6 +22,16 @@ pub fn code_only(error: &str) -> String {
     format!("{code}: the text is hidden, because it may quote an encrypted message")
 }
 
+/// In the errors of PostgreSQL, MariaDB and MySQL, a value or a row follows these strings.
+const BEFORE_VALUES: [&str; 5] = [" (", ": \"", "value \"", "entry '", ": '"];
+
+/// Cuts a database's error before the first value that it quotes, for a log. Any other text stays as it is.
+pub fn without_values(error: &str) -> Cow<'_, str> {
+    let Some(text) = sqlstate(error).and(error.split_once(':')).map(|(_, text)| text) else { return error.into() };
+    let value = BEFORE_VALUES.iter().filter_map(|before| Some(text.find(before)? + before.len())).min();
+    value.map_or(error.into(), |at| format!("{}...", &error[..error.len() - text.len() + at]).into())
+}
+
 /// Reads PostgreSQL's `ERROR 23505:` or MySQL's `ERROR 23000 (1062):`. The first word may be translated.
 fn sqlstate(error: &str) -> Option<String> {
     let (_, code) = error.split_once(':')?.0.split_once(' ')?;
@@ -33,6 +45,26 @@ fn sqlstate(error: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_log_gets_the_names_and_no_values() {
+        let table = [
+            (
+                r#"ERROR 23514: new row for relation "a" violates check constraint "c" ("#,
+                "Failing row contains (4111).)",
+            ),
+            (r#"ERROR 22P02: invalid input syntax for type integer: ""#, r#"4111 (Ann)""#),
+            (r#"ERROR 22003: value ""#, r#"4111" is out of range for type integer"#),
+            ("ERROR 23000 (1062): Duplicate entry '", "4111' for key 'PRIMARY'"),
+            ("ERROR 22007 (1366): Incorrect integer value: '", "4111 Ann' for column `a`.`b` at row 1"),
+        ];
+        for (kept, cut) in table {
+            assert_eq!(without_values(&format!("{kept}{cut}")), format!("{kept}..."));
+        }
+        for whole in ["ERROR 23000 (1048): Column 'city' cannot be null", "the message has no field (id)"] {
+            assert_eq!(without_values(whole), whole);
+        }
+    }
 
     #[test]
     fn s24_only_the_code_is_left() {
