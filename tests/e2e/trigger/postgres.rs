@@ -172,6 +172,21 @@ fn a_url_of_prisma_is_registered_with_its_schema() {
     assert!(!changes.contains("ledger"), "{changes}");
 }
 
+#[test]
+fn a_database_fails_its_health_check_while_fsync_is_off() {
+    let (server, database) = (with_queues("2"), PostgresServer::start(Options::default()).unwrap());
+    server.run_line(&format!("resource add ledger --postgres {}", database.url())).done();
+    for (setting, has_problem) in [("off", true), ("on", false)] {
+        database.psql(&format!("alter system set fsync = {setting}")).unwrap();
+        database.psql("select pg_reload_conf()").unwrap();
+        let resource = || server.run_line("resource list --output json").json()[0].take();
+        crate::harness::until("the health check follows the setting", || {
+            let resource = resource();
+            resource["attached"] != has_problem && resource["problem"].to_string().contains("fsync") == has_problem
+        });
+    }
+}
+
 /// As at Neon, whose commits wait for its own storage.
 #[test]
 fn a_database_without_fsync_is_used_once_its_commits_are_confirmed_as_durable() {

@@ -40,6 +40,8 @@ pub enum Failure {
     Postgres(#[from] tokio_postgres::Error),
     #[error("the server is a standby or the database is read-only; use the address of the primary")]
     ReadOnly,
+    #[error("fsync or full_page_writes is off, so a power failure can lose commits; see: handfast resource test")]
+    NotDurable,
     #[error("{Pooled}; {}", Pooled::REMEDY)]
     Pooled,
     #[error("a restore has not finished: handfast_outcome lacks its primary key")]
@@ -84,7 +86,9 @@ impl CallError for Failure {
             Failure::Postgres(error) if error.code().is_some_and(|code| code.code() == UNDEFINED_TABLE) => {
                 Class::Other { found: None }
             }
-            Failure::ReadOnly | Failure::Pooled | Failure::NoKey | Failure::Restoring => Class::NotWritable,
+            Failure::ReadOnly | Failure::NotDurable | Failure::Pooled | Failure::NoKey | Failure::Restoring => {
+                Class::NotWritable
+            }
             Failure::Unreplicated(_) => Class::Unreplicated,
             Failure::TimedOut => Class::TimedOut,
             Failure::Postgres(error) => class(error),

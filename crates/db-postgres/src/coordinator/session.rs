@@ -194,6 +194,16 @@ impl Session {
         if self.notices.was_wait_cancelled() { Err(Failure::NotReplicated) } else { Ok(()) }
     }
 
+    /// Fails if a power failure can lose commits, unless the address confirms that they are durable.
+    pub async fn check_durable(&self) -> Result<(), Failure> {
+        const IS_DURABLE: &str =
+            "SELECT current_setting('fsync') = 'on' AND current_setting('full_page_writes') = 'on'";
+        match self.login.address.commits_are_durable() || self.query_typed_one(IS_DURABLE, &[]).await?.try_get(0)? {
+            true => Ok(()),
+            false => Err(Failure::NotDurable),
+        }
+    }
+
     /// Checks that this is the registered database (P3), and that it takes writes (P162). A restore loads the id before
     /// it sets the sequences, and creates the keys afterwards.
     pub async fn check_resource(&self, resource: &Resource) -> Result<(), Failure> {

@@ -46,6 +46,7 @@ impl Writable {
         session.check_pooler(if self.is_pooled() { POOLER_ROUNDS } else { 1 }).await?;
         self.is_pooled.store(false, Ordering::Relaxed);
         session.check_resource(&self.resource).await?;
+        session.check_durable().await?;
         if self.has_seen_restore.load(Ordering::Relaxed) {
             if session.query_typed_one(IS_RESTORING, &[]).await?.try_get(0)? {
                 return Err(Failure::Restoring);
