@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use handfast_crypto::{BadEncryption, PrivateKey, Protection, PublicKey, Signed, Signer, TrustedKeys, decrypt, digest};
-use handfast_protocol::{BadSignature, ENCRYPTION_HEADER, KeyId, MessageInvalid, SIGNATURE_HEADER};
+use handfast_protocol::{BadSignature, ENCRYPTION_HEADER, KeyId, MessageInvalid, SIGNATURE_HEADER, shell_word};
 use handfast_wire::{Malformed, v1};
 
 use crate::error::{RefusalCode, Refused, RequestError};
@@ -105,7 +105,10 @@ impl Handfast {
         let answer = self.session.send_newer(ask, OLDER_THAN_PROTECTION).await?;
         let der = expect_response!(self.session, answer, Recipient, "show recipient")?.public_key;
         if der.is_empty() {
-            let text = format!("{queue} has no recipient; set one with: handfast queue set {queue} --recipient FILE");
+            let text = format!(
+                "{queue} has no recipient; set one with: handfast queue set {} --recipient FILE",
+                shell_word(&queue)
+            );
             return Err(Refused { code: RefusalCode::BadEncryption, text, expected: 0 }.into());
         }
         PublicKey::from_der(&der).map_err(|_| self.session.unreadable(Malformed::PublicKey))

@@ -86,7 +86,7 @@ pub use protection::{
     BadSignature, ENCRYPTION_HEADER, Nonce, SIGNATURE_HEADER, SignatureHeader, encryption_header, signed_name,
 };
 pub use public_key::{EncodedKey, KeyId, KeyIdError};
-pub use queue_name::{QueueName, QueueNameError, QueuePart};
+pub use queue_name::{QueueName, QueueNameError, QueuePart, shell_word};
 pub use remote::{DeliveryPlace, RemoteName, RemoteNameError};
 pub use resource::{
     DefaultDatabaseCheck, ForeignName, PreparedName, Resource, ResourceKind, ResourceName, ResourceNameError,

@@ -176,6 +176,15 @@ impl std::hash::Hash for QueueName {
     }
 }
 
+/// Writes a name as one word of a POSIX shell, for a command that an error suggests.
+pub fn shell_word(name: impl fmt::Display) -> String {
+    let name = name.to_string();
+    match name.chars().all(|character| character.is_alphanumeric() || "-_.+@/:".contains(character)) {
+        true => name,
+        false => format!("'{}'", name.replace('\'', r"'\''")),
+    }
+}
+
 impl fmt::Display for QueueName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.shown)
@@ -185,6 +194,12 @@ impl fmt::Display for QueueName {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_shell_reads_a_suggested_name_as_it_is() {
+        let words = ["orders+later", "büro@berlin", "R&D orders", "$(id)", "ann's"].map(shell_word);
+        assert_eq!(words, ["orders+later", "büro@berlin", "'R&D orders'", "'$(id)'", r"'ann'\''s'"]);
+    }
 
     #[test]
     fn follows_the_character_rules_of_msmq() {

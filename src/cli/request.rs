@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use handfast_client::{Message, Protection, Received, ReplyError, RequestOptions, SendOptions, WhenFull};
 use handfast_import::{ImportError, check_json};
-use handfast_protocol::{DeliveryOptions, Priority, Properties, QueueName, Timestamp};
+use handfast_protocol::{DeliveryOptions, Priority, Properties, QueueName, Timestamp, shell_word};
 
 use super::messages::MessagePrinter;
 use super::order_key::order_key;
@@ -111,7 +111,8 @@ impl Args {
         match options.patiently(patience, request).await {
             Err(CommandError::Reply(error @ ReplyError::NoReply { id })) => {
                 let unless = if self.once.is_some() { "Unless an earlier run has received it, fetch" } else { "Fetch" };
-                let fetch = |queue| format!(". {unless} the reply with: handfast receive {queue} --key {id}");
+                let fetch =
+                    |queue| format!(". {unless} the reply with: handfast receive {} --key {id}", shell_word(queue));
                 eprintln!("{error}{}", self.reply_to.as_ref().map(fetch).unwrap_or_default());
                 Ok(Ended::NoMessage)
             }

@@ -55,7 +55,8 @@ async fn reject(handfast: &Handfast, queue: &str, wait: Duration) -> Result<u64,
         Ok(true) => print_note(&format!(
             "A consumer holds a stalled message. It will be dead-lettered when this delivery ends, unless the consumer \
              commits it, even if this command stops waiting. To end the delivery now, find its connection with \
-             `handfast queue held {queue}`, and run `handfast connection close ID`."
+             `handfast queue held {}`, and run `handfast connection close ID`.",
+            handfast_protocol::shell_word(queue)
         )),
     }
     for id in ids.chunks(1) {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use handfast_protocol::{Blame, GlobalId, MessageId};
+use handfast_protocol::{Blame, GlobalId, MessageId, shell_word};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -107,7 +107,7 @@ impl Consumer {
         result.map_err(|HeldUp { queue, id }| {
             let error = format!("message {id} has been held up for {HELD_UP_UNTIL_EMPTY_MAX:?}");
             WorkerError::Outage {
-                error: format!("{error}; see: handfast queue show {queue}"),
+                error: format!("{error}; see: handfast queue show {}", shell_word(&queue)),
                 queue: queue.to_string(),
             }
         })

@@ -5,7 +5,7 @@ use handfast_client::{
     ConnectionFilter, Handfast, Overview, QueueView, RefusalCode, RequestError, Stall, TransactionFilter,
     TransactionView,
 };
-use handfast_protocol::QueueName;
+use handfast_protocol::{QueueName, shell_word};
 
 use super::alerts::{Alert, LISTED_OF_KIND, LOCKED_FOR, Observed, Remedy, alerts};
 use super::directory::Directory;
@@ -115,7 +115,9 @@ async fn observe_queues(client: &Handfast, queues: &[QueueView], seen: &mut Obse
 fn line(Alert { title, text, remedy, .. }: Alert) -> String {
     match remedy {
         Remedy::Command(command) if command != "handfast status" => format!("{title}. {text} Command: {command}"),
-        Remedy::Queue { name, command } => format!("{title}. {text} Command: handfast queue {command} {name}"),
+        Remedy::Queue { name, command } => {
+            format!("{title}. {text} Command: handfast queue {command} {}", shell_word(name))
+        }
         _ => format!("{title}. {text}").trim_end().to_owned(),
     }
 }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 pub use handfast_protocol::CountedBlame as Blame;
 use handfast_protocol::{
     DeadLetterReason, MessageId, Outcome, ProducerName, ProducerSequence, Properties, QueueName, RemoteName, Settings,
-    Timestamp, UserId, Xid,
+    Timestamp, UserId, Xid, shell_word,
 };
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -279,7 +279,8 @@ pub enum Refused {
     SendsHeld { name: QueueName, messages: u64 },
     #[error(
         "queue {name} can take this order only while it is empty and no transaction is in doubt there; wait until its \
-         messages are received, or create a new queue and move them: handfast queue move {name} NEW"
+         messages are received, or create a new queue and move them: handfast queue move {} NEW",
+        shell_word(name)
     )]
     OrderInUse { name: QueueName },
     /// A received message is gone or locked by another branch, or a queue that was sent to is gone (P17).
@@ -329,7 +330,7 @@ pub enum Refused {
     TooManyRemotes { count: usize },
     #[error("{waiting} messages are waiting for {name}; pause the remote instead, or pass --dead-letter")]
     MessagesWait { name: RemoteName, waiting: u64 },
-    #[error("{name} has {messages} messages; discard them first: handfast queue purge {name}")]
+    #[error("{name} has {messages} messages; discard them first: handfast queue purge {}", shell_word(name))]
     JournalInUse { name: QueueName, messages: u64 },
 }
 

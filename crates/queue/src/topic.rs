@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{Filter, FilterInput, Properties, QueueName, Selector, UserId, Xid};
+use handfast_protocol::{Filter, FilterInput, Properties, QueueName, Selector, UserId, Xid, shell_word};
 
 use crate::limits::{
     FILTERS_BYTES_MAX, FILTERS_MAX, REMOTE_FILTERS_BYTES_MAX, SUBSCRIPTIONS_MAX, TOPIC_PASSES_MAX,
@@ -162,7 +162,7 @@ pub struct Recipients {
 /// The reason why a request or command about a topic was refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TopicRefused {
-    #[error("{name} is a topic; subscribe a queue to it: handfast subscribe {name} QUEUE")]
+    #[error("{name} is a topic; subscribe a queue to it: handfast subscribe {} QUEUE", shell_word(name))]
     IsTopic { name: QueueName },
     #[error("{name} is not a topic; a topic is created with: handfast queue create NAME --topic")]
     NotTopic { name: QueueName },
@@ -177,7 +177,7 @@ pub enum TopicRefused {
     Signed { queue: QueueName },
     #[error("{queue} is not subscribed to {topic}")]
     NotSubscribed { topic: QueueName, queue: QueueName },
-    #[error("the subscription has no filter {filter}; see: handfast queue subscriptions {queue}")]
+    #[error("the subscription has no filter {filter}; see: handfast queue subscriptions {}", shell_word(queue))]
     NoFilter { queue: QueueName, filter: Filter },
     #[error("a subscription has at most {FILTERS_MAX} filters; remove one, or use a wider filter")]
     TooManyFilters,

@@ -3,7 +3,7 @@
 
 use handfast_coordinator::state::{History, Received};
 use handfast_coordinator::{Command, ResourceView};
-use handfast_protocol::{LostCommits, ResourceName};
+use handfast_protocol::{LostCommits, ResourceName, shell_word};
 use handfast_queue::replay::OrderedReplay;
 use handfast_queue::{self as queue, QueueId};
 use handfast_store::{Overlay, StoreError};
@@ -102,7 +102,8 @@ fn remedy(LostCommits { from, to, .. }: LostCommits, name: &ResourceName, histor
     let queues = history.sources.iter().filter_map(|source| state.queue.queue(QueueId(*source)));
     let each = queues.map(|queue| match (&queue.name, queue.has_journal()) {
         (name, true) => {
-            format!("To replay them from {name}, run `handfast queue move {name}+journal {name} {selection}{flag}`")
+            let word = shell_word(name);
+            format!("To replay them from {name}, run `handfast queue move {word}+journal {word} {selection}{flag}`")
         }
         (name, false) => format!("Queue {name} has no journal, so its messages cannot be replayed"),
     });

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use handfast_coordinator::ResourceView;
-use handfast_protocol::{QueuePart, Timestamp};
+use handfast_protocol::{QueuePart, Timestamp, shell_word};
 use handfast_queue::{QueueId, QueueRecord};
 use handfast_store::{Store, StoreError};
 
@@ -43,9 +43,9 @@ pub(crate) fn describe(view: &mut ResourceView, state: &State, store: &dyn Store
         counts.push(format!("{} in {}", messages + scheduled, queue.name));
         let to = before.map(|time| format!(" --to {}", state.calendar.date(time))).unwrap_or_default();
         if scheduled > 0 {
-            moves.push(format!("`handfast queue move {0}+later {0}-held`", queue.name));
+            moves.push(format!("`handfast queue move {0}+later {0}-held`", shell_word(&queue.name)));
         }
-        moves.push(format!("`handfast queue move {0} {0}-held{to}`", queue.name));
+        moves.push(format!("`handfast queue move {0} {0}-held{to}`", shell_word(&queue.name)));
     }
     if !counts.is_empty() {
         *problem = format!(

@@ -9,6 +9,7 @@ use handfast_coordinator as coordinator;
 use handfast_directory as directory;
 use handfast_protocol::{
     AuditPage, CoordinatorId, Filter, GlobalId, Outcome, QueueName, Rights, RightsOn, Timestamp, UserName, Xid,
+    shell_word,
 };
 use handfast_queue as queue;
 use handfast_queue::leader as queues;
@@ -321,7 +322,7 @@ impl fmt::Display for Denied {
 fn remedy(denied: &Denied) -> String {
     let Denied { user, on, missing, owner, .. } = denied;
     let (kind, grant) = match on {
-        Some(queue) => (RightsOn::Queue, format!("queue grant {queue} {user}")),
+        Some(queue) => (RightsOn::Queue, format!("queue grant {} {user}", shell_word(queue))),
         None => (RightsOn::QueueManager, format!("user grant {user}")),
     };
     if missing.is_empty() {

@@ -5,6 +5,7 @@ use std::fmt;
 use handfast_protocol::limits::{DELAY_MAX, TEMPORARY_QUEUES_MAX, TEMPORARY_QUOTA_MAX};
 use handfast_protocol::{
     DeadLetterReason, MessageId, Outcome, Priority, QueueName, RemoteName, RollbackReason, Xid, exact_byte_count,
+    shell_word,
 };
 
 use super::limits::CURSORS_PER_QUEUE_MAX;
@@ -72,7 +73,10 @@ pub enum RequestRefused {
     NoRemote { remote: RemoteName },
     #[error("there is no remote or machine {remote}; see: handfast machine list, or: handfast remote add {remote} URL")]
     NoRemoteOrMachine { remote: RemoteName },
-    #[error("{name} is forwarded to {remote}; receive it there: handfast --server {address} receive {queue}")]
+    #[error(
+        "{name} is forwarded to {remote}; receive it there: handfast --server {address} receive {}",
+        shell_word(queue)
+    )]
     SentOn { name: QueueName, queue: QueueName, remote: RemoteName, address: String },
     #[error(
         "this needs feature level {level}, which is in force once all members of the cluster run a version that has it \
@@ -89,7 +93,10 @@ pub enum RequestRefused {
     NotFollowed { id: MessageId },
     #[error("the way back for responses and acknowledgments cannot be opened: {reason}")]
     NoWayBack { reason: String },
-    #[error("a queue of remote {remote} must be created there: handfast --server {address} queue create {queue}")]
+    #[error(
+        "a queue of remote {remote} must be created there: handfast --server {address} queue create {}",
+        shell_word(queue)
+    )]
     CreatedThere { queue: QueueName, remote: RemoteName, address: String },
     #[error("{name} belongs to remote {remote} and is deleted with it: handfast remote remove {remote}")]
     GoesWithRemote { name: QueueName, remote: RemoteName },
@@ -190,13 +197,13 @@ pub enum RequestRefused {
          more than {} MiB free", reserve.saturating_mul(2).saturating_add(super::limits::space_margin(*reserve)).div_ceil(1 << 20)
     )]
     NoSpaceForRemotes { reserve: u64 },
-    #[error("queue {name} is full ({limit}); wait with --wait 30s, or: handfast queue set {name} {}", limit.raised(Load::default()))]
+    #[error("queue {name} is full ({limit}); wait with --wait 30s, or: handfast queue set {} {}", shell_word(name), limit.raised(Load::default()))]
     QueueFull { name: QueueName, limit: QueueLimit },
     #[error("the server is full ({}); wait with --wait 30s, or restart it with a higher limit: handfast serve \
          --max-stored SIZE", exact_byte_count(*limit))]
     ServerFull { limit: u64 },
     #[error("this send can never fit into queue {name}, whose quota is {limit}; send less at a time, or: handfast \
-         queue set {name} {}", limit.raised(*load))]
+         queue set {} {}", shell_word(name), limit.raised(*load))]
     NeverFits { name: QueueName, limit: QueueLimit, load: Load },
     #[error("the body has {bytes} bytes, but queue {name} accepts at most {}; raise the limit with: handfast \
          queue set {name} --max-body SIZE", exact_byte_count(*limit))]
@@ -211,8 +218,9 @@ pub enum RequestRefused {
     #[error("message {} of queue {name} is held by transaction {xid}", place(key))]
     HeldBy { name: QueueName, key: MessageKey, xid: Xid },
     #[error(
-        "message {} of queue {name} waits for another message of its key; see: handfast queue keys {name}",
-        place(key)
+        "message {} of queue {name} waits for another message of its key; see: handfast queue keys {}",
+        place(key),
+        shell_word(name)
     )]
     BehindKey { name: QueueName, key: MessageKey },
     #[error("keys do not count in {name}, because it is a subqueue, or a member of the cluster is not upgraded yet")]
@@ -242,7 +250,8 @@ pub enum RequestRefused {
     NotWaiting { name: QueueName, id: MessageId },
     #[error(
         "a scheduled message for a remote is forwarded immediately and waits at {remote}; once it has \
-         arrived, cancel it there: handfast --server {address} cancel {queue} {id}"
+         arrived, cancel it there: handfast --server {address} cancel {} {id}",
+        shell_word(queue)
     )]
     CancelAtRemote { queue: QueueName, remote: RemoteName, address: String, id: MessageId },
     #[error("a message can be scheduled at most {} days ahead", DELAY_MAX.as_secs() / 86_400)]
@@ -252,7 +261,7 @@ pub enum RequestRefused {
          delay, correct the clock or, if it is right, run: handfast clock repair"
     )]
     TimeAhead { seconds: u64 },
-    #[error("queue {name} has no message at {}; see: handfast peek {name} --places", place(key))]
+    #[error("queue {name} has no message at {}; see: handfast peek {} --places", place(key), shell_word(name))]
     NotAt { name: QueueName, key: MessageKey },
     #[error("message {id} is no longer there; look for it with: handfast find {id}")]
     MessageGone { id: MessageId },
@@ -260,7 +269,7 @@ pub enum RequestRefused {
     MessageBusy { id: MessageId },
     #[error("message {id} is in flight to its remote and may have arrived; see: handfast remote list")]
     MessageInFlight { id: MessageId },
-    #[error("queue {name} is closed to receives; open it with: handfast queue set {name} --closed none")]
+    #[error("queue {name} is closed to receives; open it with: handfast queue set {} --closed none", shell_word(name))]
     ClosedToReceives { name: QueueName },
     #[error("message {id} was not received in this transaction")]
     NotReceived { id: MessageId },
@@ -337,18 +346,19 @@ pub enum RequestRefused {
 fn remedy_for_closed(name: &QueueName, is_topic: bool) -> String {
     let first = "this topic drops what no subscription wants, so if a file of definitions was interrupted, apply it again; \
                  otherwise complete its subscriptions, and then ";
-    format!("{}open it with: handfast queue set {name} --closed none", if is_topic { first } else { "" })
+    format!("{}open it with: handfast queue set {} --closed none", if is_topic { first } else { "" }, shell_word(name))
 }
 
 /// Creating a queue under the name of a temporary one would make an ordinary queue, which nobody deletes.
 fn remedy_for_missing(name: &QueueName) -> String {
+    let word = shell_word(name);
     match name.looks_temporary() {
         true => "a temporary queue ends with the connection that created it".to_owned(),
         false if name.at_remote().is_some() => {
             format!(
-                "if its remote exists, an administrator can give access with: handfast queue grant {name} USER PERMISSION"
+                "if its remote exists, an administrator can give access with: handfast queue grant {word} USER PERMISSION"
             )
         }
-        false => name.msmq_advice().unwrap_or_else(|| format!("create it with: handfast queue create {name}")),
+        false => name.msmq_advice().unwrap_or_else(|| format!("create it with: handfast queue create {word}")),
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use handfast_protocol::{Caller, GlobalId, QueueName, QueuePart, RequestId, ResourceName, Timestamp};
+use handfast_protocol::{Caller, GlobalId, QueueName, QueuePart, RequestId, ResourceName, Timestamp, shell_word};
 use handfast_store::{Store, StoreError};
 
 use super::context::{Reply, StepContext};
@@ -85,7 +85,9 @@ impl fmt::Display for ReplayProgress {
             Awaited::Messages => f.write_str("its messages are not all selected yet"),
             Awaited::Commit => f.write_str("the previous message's transaction has not committed at all its resources"),
             Awaited::Consumer(queue) => write!(f, "the next message needs a consumer of queue {queue}"),
-            Awaited::Resume(queue) => write!(f, "queue {queue} is paused (handfast queue resume {queue})"),
+            Awaited::Resume(queue) => {
+                write!(f, "queue {queue} is paused (handfast queue resume {})", shell_word(queue))
+            }
             Awaited::Retry(queue) => write!(f, "the next message has failed in queue {queue}, and is being retried"),
         }
     }

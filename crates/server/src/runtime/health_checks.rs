@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use handfast_coordinator::{Request as CoordinatorRequest, Resource, ResourceView, Response as CoordinatorResponse};
 use handfast_drivers::Drivers;
-use handfast_protocol::{Identity, LostCommits, ResourceName};
+use handfast_protocol::{Identity, LostCommits, ResourceName, shell_word};
 use handfast_queue::leader::{self, Stall};
 use handfast_state_machine::{Event, RemoteRequest, RemoteResponse, RemoteView, Request, Response};
 use tokio::task::{AbortHandle, JoinSet};
@@ -180,9 +180,15 @@ fn of_stall(Stall { report, .. }: &Stall) -> (String, Health) {
     let leader::StallReport { queue, error, messages, .. } = report;
     let problem = match messages.first() {
         Some((id, _)) => {
-            format!("message {id} is not processed: {error:?}; if it is at fault, run: handfast queue reject {queue}")
+            format!(
+                "message {id} is not processed: {error:?}; if it is at fault, run: handfast queue reject {}",
+                shell_word(queue)
+            )
         }
-        None => format!("its messages keep failing: {error:?}; to stop that, run: handfast queue pause {queue}"),
+        None => format!(
+            "its messages keep failing: {error:?}; to stop that, run: handfast queue pause {}",
+            shell_word(queue)
+        ),
     };
     (format!("queue {queue}"), Health::Unavailable { state: "stalled", problem })
 }

@@ -9,6 +9,7 @@ use handfast_protocol::directory::MachineName;
 use handfast_protocol::settings::Audit;
 use handfast_protocol::{
     Caller, DeadLetterReason, OUTBOX_ID_HEADER, QueueName, RemoteName, Rights, SENDER_HEADER, UserId, UserName,
+    shell_word,
 };
 use handfast_queue::leader::{self, Incoming, IncomingBundle, IncomingMessage, Obstacle, RequestRefused};
 use handfast_queue::limits::{END_NOTICES_LEVEL, ROUTED_BODIES_BYTES_MAX};
@@ -272,7 +273,8 @@ impl<'a> Sender<'a> {
                 let user = self.foreign.clone().unwrap_or_else(|| access.name_of(user).to_string());
                 format!(
                     "topic {topic} does not exist at the remote, or user {user} lacks the permission ReceiveMessage on \
-                     it; run there: handfast queue grant {topic} {user} ReceiveMessage"
+                     it; run there: handfast queue grant {} {user} ReceiveMessage",
+                    shell_word(topic)
                 )
             }
             None => format!(
@@ -357,7 +359,8 @@ fn confirm_foreign_signer(
 fn foreign_refusal(sender: &str, queue: &QueueName) -> DeliveryRefusal {
     let text = format!(
         "{sender} lacks the permission WriteMessage on queue {queue}, or the queue does not exist; run there: \
-         handfast queue grant {queue} {sender} WriteMessage"
+         handfast queue grant {} {sender} WriteMessage",
+        shell_word(queue)
     );
     DeliveryRefusal { reason: DeadLetterReason::AccessDenied, text: shortened(text) }
 }
@@ -417,7 +420,8 @@ fn authorize_delivery(context: StepContext<'_>, user: UserId, queue: &QueueName)
             let user = context.state.access.name_of(user);
             let text = format!(
                 "queue {queue} does not exist at the remote, or user {user} lacks the permission WriteMessage on it; \
-                 create it there if need be, and run there: handfast queue grant {queue} {user} WriteMessage"
+                 create it there if need be, and run there: handfast queue grant {} {user} WriteMessage",
+                shell_word(queue)
             );
             (DeadLetterReason::BadDestinationQueue, text)
         }

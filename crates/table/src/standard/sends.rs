@@ -1,7 +1,7 @@
 //! Sends the rows of one batch. Each becomes a message or a dead letter, or stays in the table (O4).
 
 use handfast_client::{RefusalCode, RequestError, SendError, SendOptions, Transaction};
-use handfast_protocol::QueueName;
+use handfast_protocol::{QueueName, shell_word};
 
 use super::row::{Outgoing, Row};
 use super::waiting::{Waiting, queues_of};
@@ -127,7 +127,10 @@ fn not_found(user: Option<&str>, route: &str, text: String) -> String {
     let Some(user) = user else { return text };
     let queues = queues_of(route);
     let queue = if let [queue] = &queues[..] { queue.as_str() } else { "QUEUE" };
-    format!("user {user} lacks a permission (run: handfast queue grant {queue} {user} WriteMessage), or else {text}")
+    format!(
+        "user {user} lacks a permission (run: handfast queue grant {} {user} WriteMessage), or else {text}",
+        shell_word(queue)
+    )
 }
 
 /// Returns the indexes of the rows that can share a send. The rows of each queue stay in their order.

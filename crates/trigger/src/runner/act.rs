@@ -125,7 +125,10 @@ impl Runner {
         // Other workers must not try the message, and the log must not announce a retry.
         self.stop.send_replace(true);
         let (id, queue) = (message.id, &self.routes.queue);
-        let what = format!("{why}; if only message {id} is at fault, run: handfast queue reject {queue}");
+        let what = format!(
+            "{why}; if only message {id} is at fault, run: handfast queue reject {}",
+            handfast_protocol::shell_word(queue)
+        );
         FailureKind::Fatal(TriggerError::Stopped { system, what })
     }
 
