@@ -1,16 +1,11 @@
 #!/bin/sh
-# Tests the backend for the tasks of Django 6, which needs Python 3.12. Arguments go to pytest.
+# Tests the backend for the tasks of Django 6. Arguments go to pytest.
 #
 #     .ci/django.sh benchmark             compares it with Procrastinate and django-tasks-db instead
 #     .ci/django.sh benchmark enqueues    compares only the enqueues
 set -eu
 . "$(dirname -- "$0")/clients.sh"
 
-if ! python3 -c 'import sys; sys.exit(sys.version_info < (3, 12))'; then
-    python=$("$checkout/.ci/conda.sh" python-3.12 "Django's tasks" python=3.12 pip)
-    [ -n "$python" ] || exit 0
-    PATH=$python/bin:$PATH
-fi
 cd "$checkout/clients/python"
 if [ "${1:-}" = benchmark ]; then
     shift

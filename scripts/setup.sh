@@ -62,7 +62,6 @@ if is_for selection check tests nightly; then
     have openssl || need openssl 'tests make certificates'
     have curl || need curl 'tests speak HTTP/2 over TLS'
     /usr/bin/python3 -c 'import aiosmtpd' 2>/dev/null || need python3-aiosmtpd 'tests start a private SMTP server'
-    /usr/bin/python3 -c 'import psycopg2' 2>/dev/null || need python3-psycopg2 'tests kill a site with its workers'
     have faketime || need faketime 'tests give servers wrong clocks'
     have strace || need strace 'tests fail and kill at the nth system call'
     have xfs_io || have /usr/sbin/xfs_io || need xfsprogs 'tests cut the power of a file system'
@@ -99,12 +98,6 @@ if is_for tests nightly; then
     python3 -c 'import os, sysconfig; os.stat(sysconfig.get_path("include") + "/Python.h")' 2>/dev/null ||
         need python3-dev 'the tests of the Python client compile mysqlclient'
     have sqlite3 || need sqlite3 'a test runs the first program of the Python client'
-    # Debian 12 has Node 18, which is too old. There the tests take Node from conda-forge.
-    if ! grep -qs '^12' /etc/debian_version; then
-        have npm || need npm 'builds and tests the Node client'
-        have node && found "$(dirname -- "$(readlink -f "$(command -v node)")")/../include/node/node.h" ||
-            need libnode-dev 'the tests of the Node client compile better-sqlite3'
-    fi
     found /usr/lib/mono/4.5/Mono.Data.Sqlite.dll || need libmono-sqlite4.0-cil 'the tests of the .NET package open SQLite'
     have promtool || need prometheus "tests check the alert rules and the dashboard's queries"
     have shellcheck || need shellcheck 'lints the scripts'

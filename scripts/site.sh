@@ -1,5 +1,5 @@
 #!/bin/sh
-# Builds the manual as a static site, and checks its links. It needs Python 3.11 or later with pip.
+# Builds the manual as a static site, and checks its links. It needs Python 3.15 with pip.
 #
 #     scripts/site.sh              # the pages, with the API references of earlier runs
 #     scripts/site.sh python node  # also these API references, each of which needs its language's tools

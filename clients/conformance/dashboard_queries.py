@@ -174,7 +174,7 @@ class Manager:
             known["Waiting for remotes", remote] = exactly(0 if is_sink else size)
             known["Delivery rates", f"{remote} delivered"] = about(is_sink * 3 * done / seconds)
             known["Delivery rates", f"{remote} refused"] = about(is_sink * 2 * done / seconds)
-        for member, instance in zip(self.members, self.targets()):
+        for member, instance in zip(self.members, self.targets(), strict=False):
             known["Replication lag", member] = age(self.began["failover"]) if member == self.killed else (0, 1)
             known["Fsync latency", f"{instance} p99"] = self.quantile(0.99, "forced_write_seconds", [member])
             if member != self.killed:

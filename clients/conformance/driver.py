@@ -13,14 +13,14 @@ import threading
 from base64 import b64decode, b64encode
 from collections.abc import Iterator
 from concurrent import futures
-from typing import Any, Union
+from typing import Any
 
 import pytest
 
 Json = dict[str, Any]
 
 # The text or bytes of a body, or a message in the form of the protocol.
-Body = Union[str, bytes, Json]
+Body = str | bytes | Json
 
 # A wait that is meant to end by an event, and not by its timeout.
 PATIENCE_MS = 30_000
@@ -124,7 +124,7 @@ class Driver:
                 try:
                     answer = json.loads(line)
                     self._calls.pop(answer["id"]).answer.set_result(answer)
-                except (ValueError, KeyError, TypeError):
+                except ValueError, KeyError, TypeError:
                     end = f"has printed {line[:200]!r}, which answers no command"
                     break
         with self._lock:

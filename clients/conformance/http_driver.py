@@ -13,7 +13,8 @@ import sqlite3
 import sys
 import traceback
 from base64 import b64decode, b64encode
-from typing import Any, Callable
+from collections.abc import Callable
+from typing import Any
 from urllib.parse import urlsplit
 
 import psycopg
@@ -105,7 +106,7 @@ def of_database(error: Exception) -> ProgramError:
     elif isinstance(error, psycopg.errors.SerializationFailure) or code == "40001":
         blame = "outage"
     failure = ProgramError("database", str(error), blame=blame)
-    # Before Python 3.11, sqlite3 hides its codes. That of a missing table is 1.
+    # SQLite's code for a missing table is 1.
     code = 1 if isinstance(error, sqlite3.Error) else code
     failure.database_code = str(error.sqlstate if isinstance(error, psycopg.Error) else code)
     return failure

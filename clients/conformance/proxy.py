@@ -6,7 +6,7 @@ import contextlib
 import re
 import socket
 import threading
-from typing import Callable
+from collections.abc import Callable
 
 
 class Request(bytes):

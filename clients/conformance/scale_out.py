@@ -250,7 +250,7 @@ def microseconds_per_message(count: int, batch: int, messages: int) -> float:
 def print_cpu_time(messages: int, rounds: int) -> None:
     for batch, amount in ((100, messages), (1, messages // 10)):
         times = [[microseconds_per_message(count, batch, amount) for count in (1, MANAGERS)] for _ in range(rounds)]
-        one, several = (statistics.median(column) for column in zip(*times))
+        one, several = (statistics.median(column) for column in zip(*times, strict=False))
         print(
             f"batch {batch}, {amount} messages, median of {rounds}: {one:.1f} µs of CPU time for each at one manager, "
             f"{several:.1f} µs at {MANAGERS}: {several / one:.2f} times"

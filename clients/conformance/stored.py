@@ -8,8 +8,9 @@ import sqlite3
 import time
 import uuid
 from base64 import b64decode
+from collections.abc import Callable
 from contextlib import closing
-from typing import Any, Callable
+from typing import Any
 
 import psycopg
 import pymysql

@@ -180,7 +180,7 @@ def test_all_get_new_addresses_and_then_those_of_each_other(cluster: Cluster) ->
     addresses = [pod.host.address for pod in cluster.pods]
     for pod in cluster.pods:
         pod.container.stop()
-    for pod, address in zip(cluster.pods, addresses[1:] + addresses[:1]):
+    for pod, address in zip(cluster.pods, addresses[1:] + addresses[:1], strict=False):
         pod.host.assign(address)
         pod.container.start()
     cluster.check()

@@ -108,7 +108,7 @@ def main(programs: dict[str, str]) -> None:
         while "tea" not in run(plant, PROGRAM, "peek", queues[0], "--output", "json"):
             assert time.monotonic() < deadline, "the message has not arrived at the remote"
             time.sleep(0.1)
-        for (name, command), destination in zip(programs.items(), queues[1:]):
+        for (name, command), destination in zip(programs.items(), queues[1:], strict=False):
             parent = hop(api, name, parent, plant, *shlex.split(command), name, destination)
         last = run(plant, PROGRAM, "peek", "done", "--output", "json")
         assert f"00-{TRACE}-{parent}-" in last, last

@@ -109,7 +109,7 @@ def decrypt(_client: Any, command: Json) -> Json:
 def send(client: Any, command: Json) -> Json:
     batch = (library.Outgoing * len(command["messages"]))()
     with contextlib.ExitStack() as stack:
-        for outgoing, given in zip(batch, command["messages"]):
+        for outgoing, given in zip(batch, command["messages"], strict=False):
             properties = outgoing.properties = hf.hf_properties_new()
             stack.callback(hf.hf_properties_free, properties)
             body = outgoing.body = b64decode(given["body"])

@@ -28,7 +28,7 @@ XA_H = "struct xa_switch_t { char name[32]; };\ntypedef struct xa_switch_t xa_sw
 def build(source: Path, directory: Path) -> str:
     library, program = Path(os.environ["HANDFAST_LIBRARY"]).resolve().parent, str(directory / source.stem)
     link = [f"-L{library}", f"-Wl,-rpath,{library}", "-lhandfast"]
-    subprocess.run(["cc", "-std=c99", "-g", *STRICT, str(source), "-o", program, *link], check=True)
+    subprocess.run(["cc", "-std=c23", "-g", *STRICT, str(source), "-o", program, *link], check=True)
     return program
 
 
@@ -60,7 +60,7 @@ def bodies(server: Handfast, queue: str) -> list[str]:
     return sorted(each["body"] for each in json.loads(server.run("peek", queue, "--output", "json")))
 
 
-@pytest.mark.parametrize("compiler", [["cc", "-xc", "-std=c99"], ["c++", "-xc++", "-std=c++11"]], ids=["c", "c++"])
+@pytest.mark.parametrize("compiler", [["cc", "-xc", "-std=c23"], ["c++", "-xc++", "-std=c++23"]], ids=["c", "c++"])
 def test_the_header_compiles_beside_any_xa_h(compiler: list[str]) -> None:
     ours, use = "#include <handfast.h>\n", "char first(void) { return handfast_xa_switch.name[0]; }\n"
     for source in (XA_H + ours, ours + XA_H, ours + "#include <handfast_xa.h>\n"):

@@ -63,7 +63,7 @@ def test_a_batch_waits_for_one_message_and_takes_up_to_its_limit(hf: Handle, que
 
 
 def test_large_bodies_end_a_batch_and_arrive_whole(hf: Handle, queue: Queue) -> None:
-    bodies = [letter * size for letter, size in zip("abcde", [9, 1 << 20, 0, 3 << 20, 9])]
+    bodies = [letter * size for letter, size in zip("abcde", [9, 1 << 20, 0, 3 << 20, 9], strict=False)]
     hf.send(queue, *bodies)
     found: list[str] = []
     while len(found) < len(bodies):

@@ -13,7 +13,7 @@ def test_concurrent_calls_on_a_client_get_their_own_answers(hf: Handle, queue: Q
     ids = {part: send.result()["ids"][0] for part, send in sends.items()}
     receives = [hf.start("receive", queue=queue, wait_ms=PATIENCE_MS) for _ in PARTS]
     received = [receive.result()["messages"][0] for receive in receives]
-    assert dict(zip(texts(received), (each["id"] for each in received))) == ids
+    assert dict(zip(texts(received), (each["id"] for each in received), strict=False)) == ids
 
 
 @on("postgres", nightly=("two-phase", "mariadb"))
@@ -22,7 +22,7 @@ def test_concurrent_transactions_share_a_client(driver: Driver, hf: Handle, queu
     transactions = [hf.begin() for _ in range(4)]
     for tx in transactions:
         Connection(driver, database).book(tx, tx.receive_text(queue))
-    for end in [tx.start(op) for tx, op in zip(transactions, ["commit", "rollback"] * 2)]:
+    for end in [tx.start(op) for tx, op in zip(transactions, ["commit", "rollback"] * 2, strict=False)]:
         end.result()
     assert database.has([PARTS[0], PARTS[2]])
     assert queue.texts() == [PARTS[1], PARTS[3]]

@@ -38,7 +38,7 @@ def test_a_batch_keeps_its_order_and_is_atomic(server: Handfast, hf: Handle, que
     server.run("queue", "set", queue.name, "--quota-messages=1001")
     with fails("refused"):
         hf.send(queue, "fits", "does not fit")
-    assert [(each["id"], each["body"].decode()) for each in queue.messages()] == list(zip(ids, bodies))
+    assert [(each["id"], each["body"].decode()) for each in queue.messages()] == list(zip(ids, bodies, strict=False))
 
 
 def test_bodies_in_parts_arrive_whole(hf: Handle, queue: Queue) -> None:

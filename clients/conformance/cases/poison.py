@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import contextlib
-from typing import Any, Callable, Optional
+from collections.abc import Callable
+from typing import Any
 
 import pytest
 from driver import Failed, Handle, Json, fails
 from stored import Database, Queue, eventually
 from work import KINDS, Connection, Queues, on
 
-Deliver = Callable[..., Optional[Json]]
+Deliver = Callable[..., Json | None]
 
 
 @pytest.fixture

@@ -17,8 +17,9 @@ import sqlite3
 import sys
 import warnings
 from base64 import b64encode
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any, Callable
+from typing import Any
 from urllib.parse import urlsplit
 
 import psycopg

@@ -6,7 +6,7 @@ import asyncio
 import sqlite3
 import traceback
 from base64 import b64decode, b64encode
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 import psycopg
@@ -80,7 +80,7 @@ def send_options(command: Json) -> Json:
     if command.get("express"):
         options["express"] = True
     if "at_ms" in command:
-        options["at"] = datetime.fromtimestamp(command["at_ms"] / 1000, timezone.utc)
+        options["at"] = datetime.fromtimestamp(command["at_ms"] / 1000, UTC)
     return {**options, **keys(command)}
 
 

@@ -6,9 +6,9 @@ import contextlib
 import os
 import socket
 import sqlite3
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from http.client import HTTPConnection
-from typing import Any, Callable
+from typing import Any
 from urllib.parse import unquote, urlsplit
 
 import psycopg

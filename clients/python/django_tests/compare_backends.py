@@ -181,10 +181,10 @@ def compare_enqueues(server: private_servers.Handfast, url: str) -> None:
         for number, title in enumerate(rates):
             with enqueued(server, url, f"shop_{turn}_{number}", BACKENDS[title]) as backlog:
                 rates[title].append(backlog.enqueues)
-    medians = {title: [median(column) for column in zip(*rounds)] for title, rounds in rates.items()}
+    medians = {title: [median(column) for column in zip(*rounds, strict=False)] for title, rounds in rates.items()}
     print("| Backend | Enqueues/s | 100 in a transaction |\n|---|---|---|")
     for title, own in medians.items():
-        cells = (f"{rate} ({rate / other:.2f})" for rate, other in zip(own, medians["Procrastinate"]))
+        cells = (f"{rate} ({rate / other:.2f})" for rate, other in zip(own, medians["Procrastinate"], strict=False))
         print(f"| {title} | {' | '.join(cells)} |")
 
 

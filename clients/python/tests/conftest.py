@@ -5,9 +5,9 @@ import functools
 import inspect
 import threading
 import uuid
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack
-from typing import Any, Callable, Literal, cast, get_args
+from typing import Any, Literal, cast, get_args
 
 import MySQLdb
 import psycopg2

@@ -8,7 +8,8 @@ from __future__ import annotations
 import itertools
 import sys
 import threading
-from typing import Any, Callable
+from collections.abc import Callable
+from typing import Any
 
 import psycopg2
 from crash_worker import TEST, Witness, handle, told

@@ -6,9 +6,8 @@ import asyncio
 import contextlib
 import itertools
 import signal
-import sqlite3
-from collections.abc import Awaitable
-from typing import Any, Callable
+from collections.abc import Awaitable, Callable
+from typing import Any
 
 import aiosqlite
 import psycopg
@@ -148,17 +147,13 @@ def test_an_overtaken_call_keeps_no_write_lock_at_sqlite(
     assert left(hf, queue) == []
 
 
-@pytest.mark.parametrize(
-    ("kind", "is_old"), [("postgres", False), ("mariadb", False), ("sqlite", False), ("sqlite", True)]
-)
+@pytest.mark.parametrize("kind", ["postgres", "mariadb", "sqlite"])
 def test_a_first_call_is_anchored_before_the_server_responds(
     server: Handfast,
     hf: handfast.Handfast,
     queue: str,
     databases: Databases,
-    monkeypatch: pytest.MonkeyPatch,
     kind: Kind,
-    is_old: bool,
 ) -> None:
     async def call(client: handfast.AsyncHandfast, body: str) -> None:
         async with client.within(database.name, db.cursor().execute) as tx:
@@ -184,8 +179,6 @@ def test_a_first_call_is_anchored_before_the_server_responds(
             await call(client, "next")
             db.commit()
 
-    if is_old:
-        monkeypatch.setattr("handfast._anchors.IS_SQLITE3_OLD", True)
     database = databases(kind)
     with contextlib.closing(database.connect()) as db:
         asyncio.run(main())
@@ -269,17 +262,8 @@ def test_a_first_call_works_with_a_function_that_cannot_set_a_savepoint_at_mysql
     assert hf.receive(queue, wait=30).text == "sent"
 
 
-class AlwaysOpen(sqlite3.Connection):
-    """Behaves as with `autocommit=False`, which needs Python 3.12."""
-
-    def rollback(self) -> None:
-        super().rollback()
-        self.execute("begin")
-
-
-@pytest.mark.parametrize("is_old", [False, True])
 def test_an_overtaken_call_keeps_no_write_lock_with_aiosqlite(
-    server: Handfast, queue: str, databases: Databases, monkeypatch: pytest.MonkeyPatch, is_old: bool
+    server: Handfast, queue: str, databases: Databases
 ) -> None:
     async def is_overtaken_behind(number: int) -> bool:
         """Queues a rollback directly behind one of the jobs that a first call gives to the connection's thread."""
@@ -291,7 +275,7 @@ def test_an_overtaken_call_keeps_no_write_lock_with_aiosqlite(
 
         numbers = itertools.count()
         rollbacks: list[asyncio.Future[None]] = []
-        db: Any = await aiosqlite.connect(database.address, factory=sqlite3.Connection if is_old else AlwaysOpen)
+        db: Any = await aiosqlite.connect(database.address, autocommit=False)
         original, db._execute = db._execute, queue_job
         try:
             with contextlib.suppress(handfast.EndedByProgram):
@@ -311,7 +295,6 @@ def test_an_overtaken_call_keeps_no_write_lock_with_aiosqlite(
             number += 1
         return number
 
-    monkeypatch.setattr("handfast._anchors.IS_SQLITE3_OLD", is_old)
     database = databases("sqlite")
     assert asyncio.run(main()) >= 3
 

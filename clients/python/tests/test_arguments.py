@@ -5,7 +5,7 @@ from __future__ import annotations
 import copy
 import math
 import pickle
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
@@ -44,10 +44,10 @@ def test_a_wrong_argument_is_named_and_leaves_the_transaction_whole(hf: handfast
             ("max must be a whole number", lambda: loose.receive_many(queue, None)),
             ("order must be", lambda: hf.create_queue("new", order=wrong)),
             ("after must be a number", lambda: loose.send(queue, "body", after="15m")),
-            ("after must be a number", lambda: loose.send(queue, "body", after=datetime.now(timezone.utc))),
+            ("after must be a number", lambda: loose.send(queue, "body", after=datetime.now(UTC))),
             ("at must be a datetime", lambda: loose.send(queue, "body", at=60)),
             ("at must have a time zone", lambda: loose.send(queue, "body", at=datetime.now())),
-            ("either after or at", lambda: loose.send(queue, "body", after=1, at=datetime.now(timezone.utc))),
+            ("either after or at", lambda: loose.send(queue, "body", after=1, at=datetime.now(UTC))),
             ("idempotent", lambda: loose.send(queue, "body", once=17)),
             ("idempotent send must not be empty", lambda: hf.send(queue, "body", once="")),
             ("idempotent send must be str", lambda: hf.send(queue, "body", once=wrong)),

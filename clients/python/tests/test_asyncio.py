@@ -3,8 +3,8 @@ from __future__ import annotations
 import asyncio
 import inspect
 import sqlite3
+from collections.abc import Callable
 from contextlib import closing
-from typing import Callable
 
 import psycopg
 import pytest

@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import sqlite3
+from collections.abc import Callable
 from contextlib import closing
-from typing import Callable
 
 import psycopg
 import pytest

@@ -7,8 +7,7 @@ import dataclasses
 import pickle
 import threading
 import time
-from collections.abc import Iterator
-from typing import Callable
+from collections.abc import Callable, Iterator
 
 import pytest
 from mock_member import Behaviour, Member

@@ -6,9 +6,8 @@ import asyncio
 import contextlib
 import gc
 import os
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from typing import Callable
 
 import pytest
 from conftest import counts, left
@@ -31,7 +30,9 @@ def test_a_send_that_races_the_commit_of_a_branch_arrives_or_raises(hf: handfast
             sends[0].result()
             branch.tpc_commit()
         assert all(isinstance(each.exception(), (type(None), handfast.HandfastError)) for each in sends)
-        assert sorted(left(hf, queue)) == [part for part, each in zip(PARTS, sends) if not each.exception()]
+        assert sorted(left(hf, queue)) == [
+            part for part, each in zip(PARTS, sends, strict=False) if not each.exception()
+        ]
 
 
 def test_the_end_does_not_wait_for_a_receive_or_take_its_message(server: Handfast, queue: str) -> None:

@@ -7,9 +7,10 @@ import pickle
 import subprocess
 import sys
 from base64 import b64decode
+from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
-from typing import Any, Callable
+from typing import Any
 
 import psycopg
 import pytest

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import builtins
 import datetime
 import os
 from concurrent.futures import ThreadPoolExecutor
@@ -187,11 +186,10 @@ def test_drain_raises_for_a_handler_that_fails(
     assert handler.call_count == calls
 
 
-@pytest.mark.skipif(not hasattr(builtins, "ExceptionGroup"), reason="it needs Python 3.11")
 def test_a_wrapped_reject_counts_unless_another_error_is_beside_it(
     hf: handfast.Handfast, handfast_server: TestServer
 ) -> None:
-    worker, group, wrapper = Worker(), vars(builtins)["ExceptionGroup"], RuntimeError()
+    worker, group, wrapper = Worker(), ExceptionGroup, RuntimeError()
     wrapper.__cause__ = Reject("no article")
     errors = [wrapper, group("tasks", [Reject("no price"), wrapper]), group("mixed", [wrapper, KeyError()])]
     worker.handler("orders")(mock.Mock(side_effect=errors))

@@ -5,9 +5,9 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import itertools
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Callable
 from contextlib import closing
-from typing import Any, Callable
+from typing import Any
 
 import asyncpg
 import MySQLdb

@@ -8,8 +8,8 @@ import functools
 import itertools
 import logging
 import threading
-from collections.abc import Iterator
-from typing import Any, Callable
+from collections.abc import Callable, Iterator
+from typing import Any
 
 import pymysql
 import pytest

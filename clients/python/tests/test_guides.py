@@ -17,9 +17,8 @@ import subprocess
 import threading
 import time
 import uuid
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import Callable
 from urllib.parse import urlsplit
 
 import private_servers
@@ -110,7 +109,7 @@ class Project:
             try:
                 web.request("POST", f"/orders?article={article}")
                 return web.getresponse().status == 200
-            except (OSError, http.client.HTTPException):
+            except OSError, http.client.HTTPException:
                 return False
 
 

@@ -6,11 +6,10 @@ import asyncio
 import contextlib
 import itertools
 import signal
-import sys
 import threading
 import time
-from collections.abc import Generator, Iterator
-from typing import Any, Callable
+from collections.abc import Callable, Generator, Iterator
+from typing import Any
 
 import psycopg
 import pytest
@@ -327,14 +326,12 @@ def test_a_postponed_cancellation_ends_the_task(
             with pytest.raises(asyncio.CancelledError):
                 await interrupter.task(produce(far))
             assert len(sent) == 1
-            if sys.version_info >= (3, 11):
-                # A timeout whose block has ended must not cancel the task later.
-                async with asyncio.timeout(None) as timeout:
-                    loop = asyncio.get_running_loop()
-                    interrupter.interrupt = lambda: loop.call_soon_threadsafe(timeout.reschedule, 0)
-                    next(interrupter.rounds())
-                    sent.append(await far.send(queue, "order"))
-                await asyncio.sleep(0.01)
+            async with asyncio.timeout(None) as timeout:
+                loop = asyncio.get_running_loop()
+                interrupter.interrupt = lambda: loop.call_soon_threadsafe(timeout.reschedule, 0)
+                next(interrupter.rounds())
+                sent.append(await far.send(queue, "order"))
+            await asyncio.sleep(0.01)
 
     asyncio.run(main())
     assert len(left(hf, queue)) == 1 + len(sent)
@@ -400,7 +397,7 @@ def test_a_transaction_goes_on_after_its_first_receive_timed_out(server: Handfas
 def test_a_closed_generator_and_the_end_of_a_loop_count_nothing(
     server: Handfast, hf: handfast.Handfast, queue: str
 ) -> None:
-    def orders() -> Generator[handfast.Received, None, None]:
+    def orders() -> Generator[handfast.Received]:
         with hf.transaction() as tx:
             yield tx.receive(queue)
 

@@ -22,7 +22,7 @@ def test_alembic_drops_no_table_in_the_schema_handfast(own_server: Handfast, pos
         address = f"migrator@127.0.0.1:{db.info.port}/migrated"
     engine = sqlalchemy.create_engine(f"postgresql+psycopg://{address}", poolclass=sqlalchemy.NullPool)
 
-    def generated() -> list[str]:
+    def generated() -> list[object]:
         with engine.connect() as connection:
             return [change[0] for change in compare_metadata(MigrationContext.configure(connection), models)]
 

@@ -106,7 +106,7 @@ def test_each_order_is_reserved_and_shipped_once_under_kills(own_server: Handfas
                         tx.send(shipments.name, item)
                         if not stock.reserve(tx.enlist("stock"), int(item)):
                             tx.rollback()
-                except (handfast.HandfastError, OSError, http.client.HTTPException):
+                except handfast.HandfastError, OSError, http.client.HTTPException:
                     time.sleep(0.01)
 
     with Stock(tmp_path) as stock, ThreadPoolExecutor() as pool:

@@ -46,8 +46,7 @@ def test_postgres_blames_the_message_for_its_own_faults_only() -> None:
 def test_sqlite_and_mariadb_blame_the_message_for_its_own_faults_only() -> None:
     for code, is_to_blame in ((1555, True), (20, True), (1, True), (5, False), (517, False), (13, False), (9, False)):
         error = sqlite3.OperationalError("")
-        # Python 3.10 does not set it.
-        vars(error)["sqlite_errorcode"] = code
+        error.sqlite_errorcode = code
         assert is_refusal(error) == is_to_blame, code
     assert is_refusal(sqlite3.IntegrityError(""))
     for number, is_to_blame in ((1062, True), (1264, True), (1064, True), (1205, False), (1213, False), (1969, False)):

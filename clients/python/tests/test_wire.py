@@ -44,5 +44,5 @@ def test_every_truncation_is_refused_or_read() -> None:
     for end in range(len(encoded)):
         try:
             wire.Received.decode(encoded[:end])
-        except (ValueError, IndexError):
+        except ValueError, IndexError:
             continue

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import contextlib
 import inspect
-from typing import Any, Callable
+import itertools
+from collections.abc import Callable
+from typing import Any
 
 import asyncpg
 import psycopg
@@ -72,7 +74,7 @@ def test_each_message_has_a_transaction_of_its_own_and_an_idle_worker_has_none(
         assert open_transactions(shop) == 0
     assert len({body for body in shop.bodies() if body.startswith("repeatable read")}) == len(BODIES)
     marks = [index for index, request in enumerate(proxy.requests) if b"(gtrid, outcome)" in request]
-    assert min(later - earlier for earlier, later in zip(marks, marks[1:])) == round_trips
+    assert min(later - earlier for earlier, later in itertools.pairwise(marks)) == round_trips
 
 
 def test_the_transaction_of_a_stale_follower_is_rolled_back(

@@ -3,13 +3,12 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use handfast_client::{Handfast, Message};
 use handfast_temp_postgres::{Options, PostgresServer};
-use handfast_test_disks::skipped;
 use serde_json::Value;
 use tokio::runtime::Runtime;
 
@@ -23,8 +22,7 @@ const TRIGGER: &str = r#"queue = "trigger"
 database = { resource = "shop", statements = ["insert into booking values (:id)"] }
 send = { queue = "shipments" }"#;
 
-/// Debian's, which has its psycopg2.
-const PYTHON: &str = "/usr/bin/python3";
+const DRIVER: &str = "psycopg2-binary==2.9.13";
 const CLIENT: &str = "clients/python/src";
 /// The commit of version 0.1.2.
 const RELEASE: &str = "75777e13";
@@ -52,7 +50,7 @@ fn nightly_p158_many_lost_sites_lose_and_repeat_nothing() {
 struct Shop {
     postgres: PostgresServer,
     runtime: Runtime,
-    /// Has the trigger's file and Python's compiled modules.
+    /// Has the trigger's file, psycopg2 and Python's compiled modules.
     scratch: tempfile::TempDir,
     sent: u32,
     acknowledged: Arc<Mutex<BTreeSet<u32>>>,
@@ -60,13 +58,11 @@ struct Shop {
 
 /// The rounds take turns with these versions of the Python client.
 fn lose_sites(kills: usize, clients: &[PathBuf]) {
-    if !Command::new(PYTHON).args(["-c", "import psycopg2"]).stderr(Stdio::null()).status().is_ok_and(|it| it.success())
-    {
-        return skipped("the loss of sites", &"python3-psycopg2 is not installed");
-    }
     let postgres = PostgresServer::start(Options::default()).unwrap();
     postgres.psql("create table booking (id int)").unwrap();
     let (runtime, scratch) = (Runtime::new().unwrap(), tempfile::tempdir().unwrap());
+    let install = ["-m", "pip", "install", "--quiet", "--no-compile", DRIVER, "--target"];
+    Run::of(Command::new("python3").args(install).arg(scratch.path())).done();
     std::fs::write(scratch.path().join("book.toml"), TRIGGER).unwrap();
     let mut shop = Shop { postgres, runtime, scratch, sent: 0, acknowledged: Arc::default() };
 
@@ -99,8 +95,10 @@ fn lose_sites(kills: usize, clients: &[PathBuf]) {
 impl Shop {
     /// Starts the consumers, and waits until they have booked all orders, including a new one each.
     fn resume(&mut self, server: &Server, client: &Path) -> (Handfast, [Running; 2]) {
-        let mut python = program(PYTHON, &["tests/e2e/cluster/site_worker.py", &self.postgres.url()]);
-        python.env("HANDFAST_SERVER", server.url()).env("PYTHONPATH", client);
+        let mut python = program("python3", &["tests/e2e/cluster/site_worker.py", &self.postgres.url()]);
+        python
+            .env("HANDFAST_SERVER", server.url())
+            .env("PYTHONPATH", std::env::join_paths([client, self.scratch.path()]).unwrap());
         python.env("PYTHONPYCACHEPREFIX", self.scratch.path()).env_remove("PYTHONDONTWRITEBYTECODE");
         let mut trigger = server.command(&["trigger", "run"]);
         trigger.arg(self.scratch.path().join("book.toml"));

@@ -5,7 +5,7 @@ from __future__ import annotations
 from base64 import b64encode
 from collections.abc import Iterable, Mapping
 from datetime import timedelta
-from typing import Literal, Union, get_args
+from typing import Literal, get_args
 
 from . import _wire as wire
 from ._arguments import as_batch_size, as_count, as_place, as_seconds, as_selector, as_text
@@ -21,7 +21,7 @@ from .messages import PeekedMessage, Received, moment, peeked, received
 from .views import KeyView, MembersView, MemberView, QueueView
 
 Order = Literal["queue", "strict", "key", "correlation"]
-Setting = Union[str, int, float, timedelta, PublicKey, None]
+Setting = str | int | float | timedelta | PublicKey | None
 
 # The settings for which a number is seconds, as everywhere in this package.
 DURATIONS = ("retry", "ttbr", "ttrq", "journal")

@@ -16,10 +16,9 @@ import hashlib
 import inspect
 import itertools
 import secrets
-import sys
 import time
-from collections.abc import AsyncIterator, Awaitable
-from typing import Any, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
+from typing import Any
 
 from . import _wire as wire
 from ._branch import ODBC
@@ -33,7 +32,6 @@ from ._session import Server, Session
 from .errors import EndedByProgram, JoinError, Refused, RequestError
 
 KEY = "X'" + "00" * 24 + "{token}'"
-INSERT = "INSERT INTO handfast_outcome (gtrid, outcome)"
 ROW = f"(gtrid, outcome) VALUES ({KEY}, 'committed')"
 SET_ROW = f"INSERT INTO handfast_outcome {ROW}"
 SAVEPOINT = "SAVEPOINT handfast_{token}"
@@ -64,9 +62,6 @@ NO_BEGIN = "WITH handfast AS (SELECT 1) "
 # MySQL's error for a SAVEPOINT in a prepared statement.
 MYSQL_UNPREPARABLE = 1295
 
-# Before Python 3.11, sqlite3 begins no transaction for an INSERT behind a comment.
-IS_SQLITE3_OLD = sys.version_info < (3, 11)
-
 POSTGRES, MYSQL, SQLITE = "postgres-marker", "mysql-marker", "sqlite-marker"
 
 # The token of each running call of this process, by its slot. `setdefault` is atomic, so threads need no lock.
@@ -94,7 +89,7 @@ class Anchors:
         anchor = Anchor(self, name, wire.Anchor(slot, token))
         try:
             yield anchor
-        except (JoinError, EndedByProgram):
+        except JoinError, EndedByProgram:
             if anchor.listed:
                 # The resource may have been registered anew.
                 with contextlib.suppress(RequestError):
@@ -126,7 +121,6 @@ class Anchor:
         self._failure: Exception | None = None
         self._resource = wire.Resource()
         self._is_named = False
-        self._renewal: list[str] = []
         # The check that precedes each insert at SQLite.
         self._checks: dict[str, str] = {}
         self._psycopg: Any = None
@@ -262,13 +256,6 @@ class Anchor:
             return None
         if not anchors.find(self._name) and self._name not in anchors.unlisted:
             await anchors.load(session)
-        found = anchors.find(self._name)
-        if IS_SQLITE3_OLD and not self.listed and found and found.set.startswith(INSERT):
-            # The default anchor may have committed by itself at SQLite. A copy replaces it, unless it has rolled back.
-            first, check = self._fill(KEY), self._fill(SQLITE_CHECK)
-            self._values = wire.Anchor(self._values.slot, _new_token())
-            copy = f"{INSERT} SELECT {KEY}, outcome FROM handfast_outcome WHERE gtrid = {first}"
-            self._renewal = self._checked(check, [self._fill(copy)])
         return self._values
 
     def note_enlisted(self, resource: wire.Resource) -> None:
@@ -286,7 +273,7 @@ class Anchor:
         if kind == POSTGRES and self._may_begin:
             # A check of its own would come too late, after another task has taken the transaction for an outer one.
             return [f"WITH handfast AS ({sql[0]}) {self._fill(POSTGRES_CHECK)}", *sql[1:]]
-        return [*self._renewal, *self._at_sqlite(sql)] if kind == SQLITE else sql
+        return self._at_sqlite(sql) if kind == SQLITE else sql
 
     def closing(self, sql: list[str]) -> list[str]:
         """The server's closing SQL needs PL/pgSQL, which a PostgreSQL that is not listed may lack."""
@@ -311,9 +298,7 @@ class Anchor:
                 await self.run(self._fill(template))
 
     def _at_sqlite(self, inserts: list[str]) -> list[str]:
-        return self._checked(self._fill(SQLITE_CHECK), [NO_BEGIN + insert for insert in inserts])
-
-    def _checked(self, check: str, inserts: list[str]) -> list[str]:
+        check, inserts = self._fill(SQLITE_CHECK), [NO_BEGIN + insert for insert in inserts]
         self._checks.update(dict.fromkeys(inserts, check))
         return inserts if self._aiosqlite else [check, *inserts]
 

@@ -9,8 +9,8 @@ from __future__ import annotations
 import asyncio
 import socket
 import struct
-from collections.abc import Awaitable
-from typing import Any, Callable
+from collections.abc import Awaitable, Callable
+from typing import Any
 
 import asyncpg
 
@@ -97,7 +97,6 @@ class AsyncpgBranch(PostgresBranch):
         return run._replace(error=await self._attempt(run_all))
 
     async def _attempt(self, call: Callable[[], Awaitable[object]]) -> Error | None:
-        # Before Python 3.12, `wait_for` can swallow a cancellation.
         timer = asyncio.get_running_loop().call_later(self.patience, self.close)
         try:
             await call()

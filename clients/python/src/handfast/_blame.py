@@ -14,10 +14,10 @@ from __future__ import annotations
 
 import concurrent.futures
 import traceback
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from . import _wire as wire
-from ._facts import TIMEOUTS, causes, fact_of, is_outage, mysql_number, sqlstate, without_undone
+from ._facts import causes, fact_of, is_outage, mysql_number, sqlstate, without_undone
 from ._location import located, shortened
 from ._older_servers import WITHIN_SINCE, guess_blame
 from .errors import BadEncryption, BadSignature, EndedByProgram, JoinError, RequestError, RetryAfter, Unknown
@@ -49,10 +49,9 @@ def blame_for_request(error: RequestError) -> wire.Blame:
     return blame(error, wire.Blame.OUTAGE if is_outage(error) else wire.Blame.UNKNOWN)
 
 
-_E = TypeVar("_E", bound=Exception)
-
-
-def unwrapped(kind: type[_E], error: BaseException | None, seen: tuple[BaseException, ...] = ()) -> list[_E]:
+def unwrapped[E: Exception](
+    kind: type[E], error: BaseException | None, seen: tuple[BaseException, ...] = ()
+) -> list[E]:
     """The exceptions of `kind` that `error` is or wraps, or none if another error has occurred beside or after one."""
     if isinstance(error, kind):
         return [error]
@@ -87,7 +86,7 @@ def blame_for(error: BaseException | None, state: State, joins: Joins, within: W
     fault, error = state.fault, within.error or error
     if fault and fault.is_interrupt:
         # `wait_for` around a call of ours turns its cancellation into a timeout.
-        if isinstance(error, TIMEOUTS):
+        if isinstance(error, TimeoutError):
             return blame(f"{fault.call} was given up before it was answered", wire.Blame.OUTAGE)
         if error is fault.error:
             return wire.Blame()
@@ -107,7 +106,7 @@ def _blame_for_causes(found: list[BaseException], state: State, joins: Joins, wi
     kind, culprit = guess_blame(errors, list(joins.branches.values()), enlisted, loss, version)
     # A bare timeout names no source, but the state of a joined connection shows whether it has ended a statement.
     is_interrupted = any(branch.was_interrupted for branch in joins.branches.values())
-    if kind == wire.Blame.UNKNOWN and is_interrupted and any(isinstance(each, TIMEOUTS) for each in found):
+    if kind == wire.Blame.UNKNOWN and is_interrupted and any(isinstance(each, TimeoutError) for each in found):
         kind = wire.Blame.OUTAGE if version >= WITHIN_SINCE else kind
     first_error = errors[-1] if IS_ABORTED in map(sqlstate, errors) and fact_of(errors[-1]) else None
     culprit = culprit or first_error or found[0]

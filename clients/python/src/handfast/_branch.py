@@ -13,9 +13,9 @@ import threading
 import uuid
 import weakref
 from abc import ABC, abstractmethod
-from collections.abc import Awaitable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Callable, Literal, NamedTuple, Union, get_args
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, get_args
 
 from ._clock import monotonic
 from ._facts import is_of
@@ -35,23 +35,23 @@ if TYPE_CHECKING:
     import sqlalchemy.orm
     from django.db.backends.base.base import BaseDatabaseWrapper
 
-    Connection = Union[
-        psycopg.Connection[Any],
-        psycopg.AsyncConnection[Any],
-        psycopg2.extensions.connection,
-        asyncpg.Connection,
-        asyncpg.pool.PoolConnectionProxy,
-        pymysql.connections.Connection[Any],
-        MySQLdb.connections.Connection,
-        sqlite3.Connection,
-        sqlalchemy.Connection,
-        sqlalchemy.orm.Session,
-        sqlalchemy.orm.scoped_session[Any],
-        sqlalchemy.ext.asyncio.AsyncConnection,
-        sqlalchemy.ext.asyncio.AsyncSession,
-        sqlalchemy.ext.asyncio.async_scoped_session[Any],
-        BaseDatabaseWrapper,
-    ]
+    type Connection = (
+        psycopg.Connection[Any]
+        | psycopg.AsyncConnection[Any]
+        | psycopg2.extensions.connection
+        | asyncpg.Connection
+        | asyncpg.pool.PoolConnectionProxy
+        | pymysql.connections.Connection[Any]
+        | MySQLdb.connections.Connection
+        | sqlite3.Connection
+        | sqlalchemy.Connection
+        | sqlalchemy.orm.Session
+        | sqlalchemy.orm.scoped_session[Any]
+        | sqlalchemy.ext.asyncio.AsyncConnection
+        | sqlalchemy.ext.asyncio.AsyncSession
+        | sqlalchemy.ext.asyncio.async_scoped_session[Any]
+        | BaseDatabaseWrapper
+    )
 
 # The time limit of a deciding COMMIT or a PREPARE. If a client does not report within 30 s, the coordinator fences
 # its transaction.

@@ -13,8 +13,8 @@ import contextlib
 import functools
 import sys
 import weakref
-from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any, Callable
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING, Any
 
 from django import db
 from django.db import transaction

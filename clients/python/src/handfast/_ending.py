@@ -15,7 +15,8 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import functools
-from typing import TYPE_CHECKING, Callable
+from collections.abc import Callable
+from typing import TYPE_CHECKING
 
 from . import _wire as wire
 from ._arguments import as_text
@@ -24,7 +25,7 @@ from ._branch import Branch, Decision, Failure
 from ._clock import monotonic
 from ._facts import causes, is_abort
 from ._io import run
-from ._older_servers import EARLY_COMMIT_SINCE, WITHIN_SINCE, R, understood
+from ._older_servers import EARLY_COMMIT_SINCE, WITHIN_SINCE, understood
 from ._session import Call, Server, Session
 from .errors import (
     COMMIT_UNDER_WAY,
@@ -426,7 +427,7 @@ class Ending:
         return enlisted.resource != self._joins.cached
 
 
-async def tell_rollback(session: Session, ask: R) -> Outcome:
+async def tell_rollback[R: (wire.Rollback, wire.BranchRollback)](session: Session, ask: R) -> Outcome:
     """Requests a rollback. If the request is lost, the server rolls back when it detects the disconnect."""
     ask = understood(ask, session)
     with contextlib.suppress(RequestError):

@@ -7,8 +7,6 @@ raised before `join`, by a driver that this package has not imported, or by a se
 
 from __future__ import annotations
 
-import asyncio
-import concurrent.futures
 import functools
 import re
 from collections.abc import Sequence
@@ -56,22 +54,7 @@ REFUSED_VALUES = {
     "Python int too large to convert to SQLite INTEGER": "sqlite",
 }
 
-# These differ before Python 3.11.
-TIMEOUTS = (TimeoutError, asyncio.TimeoutError, concurrent.futures.TimeoutError)
-
 SQLITE_ERROR = 1
-# Maps SQLite error messages to result codes, which Python exposes only from 3.11 on.
-SQLITE_CODES = {
-    "database is locked": 5,
-    "database table is locked": 6,
-    "attempt to write a readonly database": 8,
-    "disk I/O error": 10,
-    "database disk image is malformed": 11,
-    "database or disk is full": 13,
-    "unable to open database file": 14,
-    "locking protocol": 15,
-    "file is not a database": 26,
-}
 
 
 def fact_of(error: BaseException) -> DatabaseError | None:
@@ -81,7 +64,7 @@ def fact_of(error: BaseException) -> DatabaseError | None:
     if isinstance(error, HandfastError):
         return None
     if is_of(error, DRIVERS["sqlite"]) and not hasattr(error, "sqlite_errorcode"):
-        return None  # Python has SQLite's codes only from 3.11 on.
+        return None  # The driver has raised it, not SQLite.
     if sqlstate(error) or error_number(error) not in ("", "0"):
         condition = DatabaseError.ANSWERED
     elif is_of(error, POSTGRES_DRIVERS, "DataError"):
@@ -166,7 +149,7 @@ def is_timeout(error: BaseException) -> bool:
 
 def is_unavailable(error: BaseException) -> bool:
     """For a statement of Handfast's own, at which even an error without a driver's class comes from the driver."""
-    return is_outage(error) or is_timeout(error) or isinstance(error, (OSError, *TIMEOUTS))
+    return is_outage(error) or is_timeout(error) or isinstance(error, OSError)
 
 
 def is_abort(error: BaseException) -> bool:
@@ -253,4 +236,4 @@ def is_of_mysql_client(number: int) -> bool:
 def sqlite_code(error: BaseException) -> int | None:
     """The primary result code of an error of SQLite, as far as it is known."""
     code: int | None = getattr(error, "sqlite_errorcode", None)
-    return SQLITE_CODES.get(str(error).partition(":")[0]) if code is None else code & 0xFF
+    return None if code is None else code & 0xFF

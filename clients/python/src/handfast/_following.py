@@ -8,13 +8,13 @@ from __future__ import annotations
 
 import contextlib
 import inspect
-from collections.abc import Awaitable, Sequence
-from typing import Callable, NamedTuple
+from collections.abc import Awaitable, Callable, Sequence
+from typing import NamedTuple
 
 from . import _wire as wire
 from ._blame import HIDDEN, blame, blame_for_request
 from ._ending import ANSWERED_WITHIN, ASKED_FOR, COMMITTED, DatabaseOpen, Ending, known
-from ._facts import TIMEOUTS, causes, is_outage, is_session_limit, is_unavailable, sqlstate
+from ._facts import causes, is_outage, is_session_limit, is_unavailable, sqlstate
 from ._io import Blocking, Io, clean_up
 from .errors import COMMIT_UNDER_WAY, EndedByProgram, NotCommitted, Outcome, Refused, RequestError, RolledBack
 
@@ -143,7 +143,7 @@ class Following(Ending):
         except Exception as error:
             found = causes(error, self._state.outer)
             # A timeout says nothing about the marker row, which the server has just found open.
-            if any(isinstance(cause, TIMEOUTS) for cause in found):
+            if any(isinstance(cause, TimeoutError) for cause in found):
                 raise self._fail_at_end(error) from error
             if is_odbc:
                 # Nor does a deadlock, after which the probe would work.

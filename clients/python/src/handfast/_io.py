@@ -14,13 +14,12 @@ import queue
 import select
 import socket
 import ssl
-import sys
 import threading
 import time
 import weakref
-from collections.abc import AsyncIterator, Coroutine, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager
-from typing import Any, Callable, NamedTuple, Protocol, TypeVar, cast
+from typing import Any, NamedTuple, Protocol, TypeVar, cast
 
 from ._clock import monotonic
 
@@ -153,7 +152,7 @@ def is_here(address: Any) -> bool:
     return ipaddress.ip_address(address[0]).is_loopback
 
 
-def run(work: Coroutine[Any, Any, T]) -> T:
+def run[T](work: Coroutine[Any, Any, T]) -> T:
     """Runs a coroutine that uses `Blocking` I/O to completion."""
     try:
         work.send(None)
@@ -251,7 +250,7 @@ class Blocking:
                     with shared.lock:
                         if (due := data()) is None:
                             return
-                        if due:  # Before Python 3.10, writing no bytes to a TLS socket raises an error.
+                        if due:
                             run(shared.write(due))
 
         threading.Thread(target=write, name="handfast-keep-alive", daemon=True).start()
@@ -283,7 +282,7 @@ class BlockingStream:
         try:
             try:
                 written = self._socket.send(data)
-            except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
+            except BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError:
                 written = 0
             if written < len(data):
                 self._socket.settimeout(WRITTEN_WITHIN)
@@ -314,7 +313,7 @@ class BlockingStream:
                 self._socket.settimeout(0)
             # Python runs no signal handler between calls that `map` makes, so a KeyboardInterrupt drops no bytes.
             any(map(self.received.extend, map(self._socket.recv, [READ_BYTES])))
-        except (BlockingIOError, ssl.SSLWantReadError):
+        except BlockingIOError, ssl.SSLWantReadError:
             return False
         except OSError as error:
             raise Broken(str(error)) from error
@@ -371,7 +370,7 @@ def _running_loop() -> asyncio.AbstractEventLoop | None:
         return None
 
 
-async def _to_its_end(work: asyncio.Future[T]) -> T:
+async def _to_its_end[T](work: asyncio.Future[T]) -> T:
     """Waits for `work`, however often the task is cancelled. Then raises the cancellation, if there was one."""
     cancelled = None
     while not work.done():
@@ -408,7 +407,6 @@ class Asyncio:
         loop = asyncio.get_running_loop()
         connecting = loop.create_task(loop.create_connection(AsyncioStream, host, port, ssl=tls))
         try:
-            # Before Python 3.12, `wait_for` can swallow a cancellation.
             await asyncio.wait([connecting], timeout=within)
             if not connecting.done():
                 raise TimeoutError("no answer in time")
@@ -484,10 +482,9 @@ class Asyncio:
             return False
 
         def cancel_again() -> None:
-            if sys.version_info >= (3, 11):
-                if not task.cancelling():
-                    return  # The block of `asyncio.timeout` has ended, and has withdrawn its request.
-                task.uncancel()
+            if not task.cancelling():
+                return  # The block of `asyncio.timeout` has ended, and has withdrawn its request.
+            task.uncancel()
             task.cancel(*interrupt.args[:1])
 
         # A task that is cancelled right now would lose its result if it returned without another wait.

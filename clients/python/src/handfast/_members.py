@@ -7,8 +7,8 @@ nobody.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Awaitable
-from typing import TYPE_CHECKING, Callable
+from collections.abc import Awaitable, Callable
+from typing import TYPE_CHECKING
 
 from ._addresses import SERVERS_MAX, Address, named_by
 from ._clock import monotonic

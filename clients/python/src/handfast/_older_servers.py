@@ -1,15 +1,14 @@
 """What only older servers need: the first wire version of each feature, and the client's own classifier of errors.
 
 A current server decides the blame from the reported causes (P170). It falls back on `guess_blame` only where those say
-too little: for an encrypted message, and for SQLite before Python 3.11. The classifier is frozen, so a new error code
-belongs into a recipe.
+too little: for an encrypted message. The classifier is frozen, so a new error code belongs into a recipe.
 """
 
 from __future__ import annotations
 
 import dataclasses
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from . import _facts as facts
 from . import _wire as wire
@@ -19,7 +18,6 @@ if TYPE_CHECKING:
     from ._branch import Branch
     from ._session import Session
 
-R = TypeVar("R", wire.Rollback, wire.BranchRollback)
 
 # Delivery times and idempotent sends.
 TIMES_SINCE = 6
@@ -69,7 +67,7 @@ def check_send(session: Session, messages: list[wire.NewMessage], *, is_idempote
         session.require(CRYPTO_SINCE, "idempotent sends that are signed or encrypted")
 
 
-def understood(ask: R, session: Session) -> R:
+def understood[R: (wire.Rollback, wire.BranchRollback)](ask: R, session: Session) -> R:
     """Adapts a rollback request to the server's protocol version."""
     if ask.blame is None or session.version >= WITHIN_SINCE:
         return ask

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import functools
 import threading
-from collections.abc import Coroutine, Iterable
+from collections.abc import Callable, Coroutine, Iterable
 from datetime import datetime, timedelta
 from types import MethodType
-from typing import Any, Callable, TypeVar, cast
+from typing import Any, cast
 
 from ._arguments import as_text
 from ._io import run
@@ -16,8 +16,6 @@ from ._work import Work
 from .errors import Outcome
 from .keypairs import EncryptTo, Sign
 from .messages import Message, Received
-
-F = TypeVar("F", bound=Callable[..., Coroutine[Any, Any, object]])
 
 
 class _OfWork:
@@ -176,7 +174,7 @@ class _Noted(functools.partial):  # type: ignore[type-arg]
         return coroutine
 
 
-def noted(method: F) -> F:
+def noted[F: Callable[..., Coroutine[Any, Any, object]]](method: F) -> F:
     """Tells the transaction of a call when it is made, so that a forgotten `await` does not commit the rest."""
     return cast(F, functools.update_wrapper(_Noted(method), method))
 

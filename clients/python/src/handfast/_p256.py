@@ -25,7 +25,7 @@ def generate() -> Private:
 def private_key(pem: bytes) -> Private | None:
     try:
         key = serialization.load_pem_private_key(pem, None)
-    except (ValueError, TypeError, UnsupportedAlgorithm):
+    except ValueError, TypeError, UnsupportedAlgorithm:
         return None
     return key if isinstance(key, Private) and isinstance(key.curve, ec.SECP256R1) else None
 
@@ -33,7 +33,7 @@ def private_key(pem: bytes) -> Private | None:
 def public_key(encoded: bytes, *, is_pem: bool) -> Public | None:
     try:
         key = (serialization.load_pem_public_key if is_pem else serialization.load_der_public_key)(encoded)
-    except (ValueError, UnsupportedAlgorithm):
+    except ValueError, UnsupportedAlgorithm:
         return None
     return key if isinstance(key, Public) and isinstance(key.curve, ec.SECP256R1) else None
 
@@ -60,5 +60,5 @@ def is_valid(key: Public, signature: bytes, data: bytes) -> bool:
 def decrypt(key: Private, body: bytes, info: bytes) -> bytes | None:
     try:
         return HPKE.decrypt(body, key, info)
-    except (InvalidTag, ValueError):
+    except InvalidTag, ValueError:
         return None

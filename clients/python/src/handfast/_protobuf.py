@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import dataclasses
-from typing import Any, Callable, ClassVar, NamedTuple, Optional, TypeVar
+from collections.abc import Callable
+from typing import Any, ClassVar, NamedTuple, TypeVar
 
 M = TypeVar("M", bound="Message")
-T = TypeVar("T")
 
 VARINT, FIXED64, BYTES, FIXED32 = 0, 1, 2, 5
 
@@ -28,15 +28,15 @@ class Field(NamedTuple):
     tag: bytes
 
 
-def plain(number: int, kind: type[T]) -> T:
+def plain[T](number: int, kind: type[T]) -> T:
     return dataclasses.field(default=kind(), metadata={"number": number, "kind": kind})
 
 
-def optional(number: int, kind: type[T]) -> T | None:
+def optional[T](number: int, kind: type[T]) -> T | None:
     return dataclasses.field(default=None, metadata={"number": number, "kind": kind})
 
 
-def repeated(number: int, kind: type[T]) -> list[T]:
+def repeated[T](number: int, kind: type[T]) -> list[T]:
     return dataclasses.field(default_factory=list, metadata={"number": number, "kind": kind})
 
 
@@ -122,7 +122,7 @@ class Answer(Message):
 
 
 # A field's name, the conversion of its number or bytes, and whether it is repeated.
-Reader = tuple[str, Optional[Callable[[Any], Any]], bool]
+Reader = tuple[str, Callable[[Any], Any] | None, bool]
 
 # Built once for each kind of message. The readers are by the field's number and wire type.
 _BY_NAME: dict[type[Message], dict[str, Field]] = {}

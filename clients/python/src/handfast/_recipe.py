@@ -7,15 +7,10 @@ compares them.
 from __future__ import annotations
 
 import re
-import sys
+import tomllib
 from functools import cache
 from importlib.resources import files
 from typing import Any
-
-if sys.version_info >= (3, 11):
-    import tomllib
-else:
-    import tomli as tomllib
 
 
 class Recipe:

@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime, timedelta
-from typing import Callable
 
 from . import _tracing as tracing
 from . import _wire as wire
@@ -54,7 +53,7 @@ class LastSends:
         self.messages = self.messages[len(messages) :]
         self._size = sum(map(stored_bytes, self.messages))
         sent = await session.ask(wire.Send(transaction, await stage(session, messages)), wire.Sent)
-        for message, given in zip(messages, ids(sent, len(messages))):
+        for message, given in zip(messages, ids(sent, len(messages)), strict=False):
             message.reserved_id = given
 
     def discard(self, calls: Sequence[Sends]) -> dict[str | None, list[str]]:

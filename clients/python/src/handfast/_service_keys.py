@@ -90,7 +90,9 @@ def _key_of(address: Address, lines: list[str]) -> str:
     wanted = (address.host, str(address.port), DATABASE, USER)
     for line in lines:
         found = None if line.startswith("#") else LINE.match(line)
-        if found and all(field == "*" or _unescaped(field) == value for field, value in zip(found.groups(), wanted)):
+        if found and all(
+            field == "*" or _unescaped(field) == value for field, value in zip(found.groups(), wanted, strict=False)
+        ):
             return _unescaped(found[5])
     return ""
 

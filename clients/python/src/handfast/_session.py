@@ -12,9 +12,9 @@ import ssl
 import sys
 import weakref
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from typing import Any, Callable, TypeVar, Union
+from typing import Any, TypeVar
 from urllib.parse import unquote_to_bytes
 
 from . import _frames
@@ -50,7 +50,7 @@ log = logging.getLogger("handfast")
 
 A = TypeVar("A", bound=wire.Answer)
 # The kind of answer that a request expects, or several, as for `isinstance`.
-Kinds = Union[type[A], tuple[type[A], ...]]
+Kinds = type[A] | tuple[type[A], ...]
 
 VERSION = 17
 CLIENT = "handfast-python 0.1.4"

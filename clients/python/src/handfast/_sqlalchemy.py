@@ -9,7 +9,8 @@ from __future__ import annotations
 
 import contextlib
 import weakref
-from typing import TYPE_CHECKING, Any, Callable, TypeVar
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from sqlalchemy import Connection, TwoPhaseTransaction, event, exc, text
 from sqlalchemy.orm import Session
@@ -190,7 +191,7 @@ class Sqlalchemy(Orm):
         """Ends SQLAlchemy's transaction, which has no work left. A failure means that the connection is lost."""
         try:
             end()
-        except (exc.DBAPIError, exc.PendingRollbackError, OSError):
+        except exc.DBAPIError, exc.PendingRollbackError, OSError:
             self._target.invalidate()
             self._target.rollback()
 

@@ -6,9 +6,9 @@ import contextlib
 import enum
 import inspect
 import sys
-from collections.abc import Awaitable, Coroutine, Iterator
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextlib import AbstractAsyncContextManager
-from typing import TYPE_CHECKING, Any, Callable, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from . import _wire as wire
 from ._arguments import as_seconds
@@ -105,7 +105,7 @@ class State:
         self.outer = sys.exc_info()[1]
         """The exception that was being handled at the start. Python links it to every later one."""
         self._take_session = take_session
-        # The owner of the first call, and the lock for the turns. Before Python 3.10 a lock needs its loop to be made.
+        # The owner of the first call, and the lock for the turns.
         self._turns: list[tuple[Owner, AbstractAsyncContextManager[object]]] = []
 
     def is_active(self) -> bool:

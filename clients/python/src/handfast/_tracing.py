@@ -187,7 +187,7 @@ def send(queue: str, messages: list[wire.NewMessage], *, is_protected: bool, is_
     own = span.start([({header.name: header.value for header in headers}, "") for headers in given])
     added = [wire.Header(name, value.encode()) for name, value in own.items() if len(value) <= STATE_BYTES_MAX]
     final = (PARENT, STATE) if is_protected else (PARENT, STATE, SIGNATURE)
-    for message, headers in zip(messages, given) if added and not is_compared else ():
+    for message, headers in zip(messages, given, strict=False) if added and not is_compared else ():
         size = sum(len(each.name.encode()) + len(each.value) for each in headers)
         if size <= HEADER_BYTES_MAX and not any(each.name in final for each in headers):
             # The copies for a list of queues share their properties.

@@ -59,7 +59,7 @@ class Within:
                 await anchor.set(io, execute, state.outer)
         try:
             sql = await self._enlist(name, anchor)
-        except (Exception, asyncio.CancelledError):
+        except Exception, asyncio.CancelledError:
             if anchor:
                 await anchor.unset()
             raise

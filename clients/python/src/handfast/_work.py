@@ -6,9 +6,9 @@ import contextlib
 import functools
 import os
 import threading
-from collections.abc import Awaitable, Coroutine, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any, Callable, Union
+from typing import TYPE_CHECKING, Any
 
 from . import _tracing as tracing
 from . import _wire as wire
@@ -42,8 +42,8 @@ DISCARDS_MAX = 1_000
 
 HAS_COMMITTED = "the transaction has committed with its database; do not repeat the work"
 
-Key = Union[str, bytes, None]
-Receive = Union[wire.Receive, wire.ReceiveMany]
+Key = str | bytes | None
+Receive = wire.Receive | wire.ReceiveMany
 
 # The transaction of the worker's handler that is running, and the handler's thread unless it is a task.
 handled: ContextVar[tuple[HandlerWork, threading.Thread | None] | None] = ContextVar("handled", default=None)

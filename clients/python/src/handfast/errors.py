@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import pickle
+from collections.abc import Callable
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any, Callable, Literal, NamedTuple
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 from . import _wire
 from ._arguments import as_seconds
@@ -248,7 +249,7 @@ class _Query:
     def __reduce__(self) -> tuple[Any, ...]:
         try:
             pickle.dumps(self.ask)
-        except (pickle.PicklingError, AttributeError, TypeError):
+        except pickle.PicklingError, AttributeError, TypeError:
             return _Query, (None,)
         return _Query, (self.ask,)
 

@@ -4,17 +4,16 @@ from __future__ import annotations
 
 import hashlib
 import os
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Callable, TypeVar, Union
+from typing import TYPE_CHECKING
 
 from ._arguments import as_bytes
 
 if TYPE_CHECKING:
     from . import _p256
 
-K = TypeVar("K")
-File = Union[str, os.PathLike[str]]
+File = str | os.PathLike[str]
 
 CREATE = "create a pair with: handfast keypair create NAME"
 
@@ -124,8 +123,8 @@ class TrustedKeys:
 
 
 # The arguments that take a key or its file.
-Sign = Union[PrivateKey, File, None]
-EncryptTo = Union[PublicKey, File, None]
+Sign = PrivateKey | File | None
+EncryptTo = PublicKey | File | None
 
 
 def as_private_key(name: str, value: object) -> PrivateKey:
@@ -146,7 +145,7 @@ def _as_file(name: str, value: object, kind: type[object]) -> File:
     return value
 
 
-def _read(path: File, parse: Callable[[bytes], K]) -> K:
+def _read[K](path: File, parse: Callable[[bytes], K]) -> K:
     if "-----BEGIN" in str(path):
         # The error below would quote the key.
         raise ValueError("this is the text of a key, and not its path; use from_pem")

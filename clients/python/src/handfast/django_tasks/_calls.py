@@ -7,7 +7,8 @@ import functools
 import importlib
 import json
 import sys
-from typing import Any, Callable, NamedTuple
+from collections.abc import Callable
+from typing import Any, NamedTuple
 
 from django.tasks.base import TASK_MAX_PRIORITY, TASK_MIN_PRIORITY, Task
 from django.tasks.exceptions import InvalidTask
@@ -35,7 +36,7 @@ class Call(NamedTuple):
         if not isinstance(given, dict) or not set(given) <= set(cls._fields):
             raise ValueError(f"it must be an object with no other keys than {', '.join(cls._fields)}")
         call = cls(**{"task": None, "args": [], "kwargs": {}, "priority": 0, **given})
-        for name, value, kind in zip(cls._fields, call, (str, list, dict, int)):
+        for name, value, kind in zip(cls._fields, call, (str, list, dict, int), strict=False):
             if type(value) is not kind:
                 raise ValueError(f"{name} must be {kind.__name__}, not {type(value).__name__}")
         if not TASK_MIN_PRIORITY <= call.priority <= TASK_MAX_PRIORITY:

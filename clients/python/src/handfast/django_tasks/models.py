@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
 from django.db import connections, models, transaction
@@ -128,7 +128,7 @@ class NewResult(NamedTuple):
         with transaction.atomic(connection.alias, savepoint=False):
             self.insert(connection)
             # The server reads a time without a zone as UTC, whereas Django would store the database's TIME_ZONE.
-            _execute(connection, INSERT_ROW, (*row, at and at.astimezone(timezone.utc).replace(tzinfo=None)))
+            _execute(connection, INSERT_ROW, (*row, at and at.astimezone(UTC).replace(tzinfo=None)))
 
 
 def _execute(connection: Any, sql: str, values: Iterable[object]) -> int:

@@ -17,9 +17,9 @@ import asyncio
 import os
 import signal
 import threading
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from concurrent.futures import Future, wait
-from typing import Any, Callable, TypeVar
+from typing import Any, TypeVar
 
 from .._arguments import as_seconds
 from .._branch import Isolation

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Awaitable, Coroutine, Iterator
-from typing import Any, Callable
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
+from typing import Any
 
 from .._asyncio import AsyncTransaction
 from .._blocking import Transaction

@@ -10,8 +10,9 @@ import logging
 import random
 import threading
 from abc import ABC, abstractmethod
+from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Any, Callable
+from typing import Any
 
 from .. import _tracing as tracing
 from .._asyncio import AsyncTransaction
@@ -410,7 +411,7 @@ class Consumer(ABC):
             # The flush runs the application's statements and hooks, so the deadline has to cover it.
             await work.flush()
             self._warn_if_unjoined(work)
-        except (Exception, KeyboardInterrupt, GeneratorExit):
+        except Exception, KeyboardInterrupt, GeneratorExit:
             raise
         except BaseException as error:
             if isinstance(error, asyncio.CancelledError) and not self._is_wanted:
@@ -426,7 +427,7 @@ class Consumer(ABC):
         work.task = asyncio.current_task() if self.handler.is_async else None
         try:
             await self._result(self.handler.function(*arguments))
-        except (Exception, asyncio.CancelledError):
+        except Exception, asyncio.CancelledError:
             await self._leave_handler(work, has_failed=True)
             raise
         else:

@@ -6,7 +6,8 @@ import contextlib
 import functools
 import logging
 import sys
-from typing import Any, Callable
+from collections.abc import Callable
+from typing import Any
 
 from .._facts import is_of
 

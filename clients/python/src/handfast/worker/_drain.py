@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import Counter
-from typing import Callable
+from collections.abc import Callable
 
 from .. import _admin as admin
 from .._clock import monotonic

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import functools
 import logging
-from collections.abc import Awaitable
-from typing import TYPE_CHECKING, Any, Callable, NoReturn
+from collections.abc import Awaitable, Callable
+from typing import TYPE_CHECKING, Any, NoReturn
 
 from .. import _wire as wire
 from .._anchors import POSTGRES, Anchor

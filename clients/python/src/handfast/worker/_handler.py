@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import contextlib
 import inspect
-from collections.abc import Mapping
-from typing import Any, Callable
+from collections.abc import Callable, Mapping
+from typing import Any
 
 from .._arguments import RECEIVE_MESSAGES_MAX, as_batch_size, as_count, as_seconds, as_selector, as_text
 from .._branch import Isolation, as_level

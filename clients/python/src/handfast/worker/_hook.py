@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import inspect
+from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, AsyncExitStack
-from typing import Any, Callable, Union
+from typing import Any
 
 from ..messages import Received
 from ._handler import Handler
 
-Hook = Callable[[list[Received]], Union[AbstractContextManager[object], AbstractAsyncContextManager[object]]]
+Hook = Callable[[list[Received]], AbstractContextManager[object] | AbstractAsyncContextManager[object]]
 
 
 def check_hook(hook: Hook, handlers: list[Handler]) -> None:

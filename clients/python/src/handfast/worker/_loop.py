@@ -5,9 +5,9 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import sys
-from collections.abc import Awaitable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine
 from concurrent.futures import Future, ThreadPoolExecutor
-from typing import Any, Callable, TypeVar
+from typing import Any, TypeVar
 
 from .._work import handled
 from ._runs import OUTLIVING_MAX
@@ -32,18 +32,7 @@ class TrackingExecutor(ThreadPoolExecutor):
 
 def run_handlers(main: Coroutine[Any, Any, None]) -> None:
     """Like `asyncio.run`, but in a loop that psycopg accepts."""
-    if not _needs_selector_loop():
-        asyncio.run(main)
-    elif sys.version_info >= (3, 11):
-        with asyncio.Runner(loop_factory=asyncio.SelectorEventLoop) as runner:
-            runner.run(main)
-    elif sys.platform == "win32":
-        previous = asyncio.get_event_loop_policy()
-        asyncio.set_event_loop_policy(asyncio.WindowsSelectorEventLoopPolicy())
-        try:
-            asyncio.run(main)
-        finally:
-            asyncio.set_event_loop_policy(previous)
+    asyncio.run(main, loop_factory=asyncio.SelectorEventLoop if _needs_selector_loop() else None)
 
 
 def _needs_selector_loop() -> bool:

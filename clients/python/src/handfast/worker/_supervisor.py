@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import math
 import weakref
-from typing import Callable
+from collections.abc import Callable
 
 from .._clock import monotonic
 from .._io import Asyncio, Blocking

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import sys
 import threading
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Callable
 from concurrent.futures import Future
-from typing import Any, Callable
+from typing import Any
 
 from .. import _wire as wire
 from .._anchors import MYSQL, POSTGRES
@@ -104,8 +103,7 @@ class HandlerWork(Work):
             # A commit in the handler postpones a cancellation to the task's next wait.
             with contextlib.suppress(asyncio.CancelledError):
                 await asyncio.sleep(0)
-            if sys.version_info >= (3, 11):
-                task.uncancel()
+            task.uncancel()
         # The rollback would let another worker start the messages.
         while task and has_failed and self.is_held and self.offloaded:
             with contextlib.suppress(asyncio.CancelledError):
