@@ -32,7 +32,7 @@
     <plugins>
       <plugin>
         <artifactId>maven-rar-plugin</artifactId>
-        <version>3.0.0</version>
+        <version>3.1.0</version>
         <configuration>
           <includeJar>false</includeJar>
           <!-- The jars of an earlier version would otherwise stay in the archive. -->

@@ -14,7 +14,7 @@ import javax.crypto.spec.GCMParameterSpec;
 import javax.crypto.spec.SecretKeySpec;
 
 /**
- * HPKE (RFC 9180) for a single message in base mode, with DHKEM(P-256), HKDF-SHA256 and AES-128-GCM. Java 17 has the
+ * HPKE (RFC 9180) for a single message in base mode, with DHKEM(P-256), HKDF-SHA256 and AES-128-GCM. Java 25 has the
  * algorithms, but not their combination. A sealed message is the encapsulated key, followed by the ciphertext.
  */
 final class Hpke {
