@@ -35,30 +35,10 @@ digest() {
     cat "$@" | sha256sum | cut -c 1-16
 }
 
-# The prebuilt addon and Node's headers are not in the npm registry, so this compiles against the local headers.
-compile_sqlite() (
-    cd node_modules/better-sqlite3
-    prefix=$(node --print 'path.resolve(process.execPath, "../..")')
-    # Even with -w, GCC spends most of its time on the indentation of SQLite's one large file.
-    export CFLAGS='-O0 -w -Wno-misleading-indentation' CXXFLAGS='-O0 -w'
-    # A nodedir in the user's .npmrc would override node-gyp's flag, but not this variable.
-    npm_config_nodedir=$prefix npm exec --call 'node-gyp rebuild --release --silent' &&
-        cp build/Release/better_sqlite3.node "$1"
-)
-
-# use_sqlite_addon: adds the compiled addon to the better-sqlite3 of the current directory's project.
-use_sqlite_addon() {
-    release=$(node --print 'require("better-sqlite3/package.json").version')
-    abi=$(node --print 'process.arch + "-" + process.versions.modules')
-    addon=$(cached "better-sqlite3-$release-$abi.node" compile_sqlite)
-    mkdir -p node_modules/better-sqlite3/build/Release
-    cp "$addon" node_modules/better-sqlite3/build/Release/better_sqlite3.node
-}
-
 # use_go CHECKS: ends the script if this host cannot get Go, and these checks are left out.
 use_go() {
     if ! command -v go >/dev/null; then
-        go=$("$checkout/.ci/conda.sh" go "$1" 'go-nocgo>=1.25')
+        go=$("$checkout/.ci/conda.sh" go "$1" 'go-nocgo>=1.27')
         [ -n "$go" ] || exit 0
         PATH=$go/bin:$PATH
     fi

@@ -9,7 +9,7 @@ cd "$checkout/examples"
 export HANDFAST="$HANDFAST_PROGRAM"
 
 shellcheck lib.sh ./*/run ./*/*.sh
-cc -std=c99 -O2 -Wall -Wextra -Wpedantic -Werror -I ../clients/c/include -c floor/controller.c -o /dev/null
+cc -std=c23 -O2 -Wall -Wextra -Wpedantic -Werror -I ../clients/c/include -c floor/controller.c -o /dev/null
 
 # check WANTED_EXIT_CODE NAME [FLAG]
 check() {

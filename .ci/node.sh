@@ -41,7 +41,6 @@ npm ci
 npm run build
 npm run build:tests
 [ -z "${HANDFAST_NIGHTLY:-}" ] || install_frameworks
-use_sqlite_addon
 
 start_conformance --driver "node '$PWD/build/conformance/driver.js'" \
     --worker "node=node '$PWD/build/conformance/worker.js'"

@@ -9,12 +9,12 @@ use_dotnet() {
 }
 
 has_node() {
-    command -v npm >/dev/null && [ "$(node --print 'parseInt(process.versions.node)')" -ge 20 ]
+    command -v npm >/dev/null && [ "$(node --print 'parseInt(process.versions.node)')" -ge 26 ]
 }
 
 # use_node: puts conda-forge's Node into PATH if the host has none that is new enough. has_node tells if that worked.
 use_node() {
     has_node && return
-    node=$("$checkout/.ci/conda.sh" nodejs 'everything in Node, which needs version 20 or later' nodejs=22)
+    node=$("$checkout/.ci/conda.sh" nodejs 'everything in Node, which needs version 26 or later' nodejs=26)
     [ -z "$node" ] || export PATH="$node/bin:$PATH"
 }

@@ -1,3 +1,3 @@
 module handfast.example/handfast
 
-go 1.22
+go 1.27

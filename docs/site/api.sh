@@ -73,7 +73,7 @@ api_rust() {
 
 api_go() {
     if ! command -v go >/dev/null; then
-        go=$("$checkout/.ci/conda.sh" go 'the API reference of Go' 'go-nocgo>=1.25')
+        go=$("$checkout/.ci/conda.sh" go 'the API reference of Go' 'go-nocgo>=1.27')
         [ -n "$go" ] || return 0
         PATH=$go/bin:$PATH
     fi

@@ -1,6 +1,6 @@
 module handfast.example/withent
 
-go 1.25.0
+go 1.27
 
 require (
 	entgo.io/ent v0.14.6

@@ -27,9 +27,8 @@ function readExtra(): string {
   }
 }
 
-/** Node's default CAs without the file's. Before Node 22.15, those are always the bundled ones. */
+/** Node's default CAs without the file's. */
 function otherAuthorities(): readonly string[] {
-  const { getCACertificates } = tls as { getCACertificates?: (type: "default" | "extra") => string[] };
-  const atStart = new Set(getCACertificates?.("extra"));
-  return getCACertificates?.("default").filter((each) => !atStart.has(each)) ?? tls.rootCertificates;
+  const atStart = new Set(tls.getCACertificates("extra"));
+  return tls.getCACertificates("default").filter((each) => !atStart.has(each));
 }

@@ -2,7 +2,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import type { Work } from "./work.js";
 
-/** Before Node 24, an enabled storage slows all promises, so only the first transactions are checked. */
+/** The mistake shows at once, so only the first transactions pay for the check. */
 let checksLeft = 100;
 const resources = new AsyncLocalStorage<Set<string>>();
 
