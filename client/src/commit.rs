@@ -354,7 +354,7 @@ impl Ending {
         match &failure.cause {
             RollbackCause::Send { error } if self.counts_refusals => v1::Blame::unknown(error.clone()),
             RollbackCause::OtherRole { text } => v1::Blame::unknown((*text).to_owned()),
-            _ => reported(&failure.blame, Some(failure).filter(|_| self.counts_attempts)),
+            _ => reported(&failure.blame, self.counts_attempts.then_some(failure)),
         }
     }
 

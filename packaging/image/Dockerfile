@@ -3,7 +3,7 @@
 #     docker build --file packaging/image/Dockerfile --tag localhost/handfast .
 #     docker build --file packaging/image/Dockerfile --tag localhost/handfast-odbc --target odbc .
 
-FROM docker.io/library/rust:1.95-bookworm AS build
+FROM docker.io/library/rust:1.100-bookworm AS build
 ENV HANDFAST_CACHE=/cache
 WORKDIR /handfast
 COPY Cargo.toml ./

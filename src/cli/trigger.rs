@@ -244,7 +244,7 @@ impl Group {
         (trigger, file): (Trigger, &Named),
         busy: &watch::Sender<usize>,
     ) -> Result<Summary, CommandError> {
-        let name = Some(file.name.as_str()).filter(|_| self.files.len() > 1);
+        let name = (self.files.len() > 1).then_some(file.name.as_str());
         let running = async {
             let mut summary = trigger.run(name, self.stopped()).await?;
             busy.send_modify(|busy| *busy -= 1);

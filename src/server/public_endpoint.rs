@@ -105,7 +105,7 @@ fn protect(
         None => {
             let authority = BuiltInCa::open(data)?;
             let (pem, pin) = (authority.pem(), authority.fingerprint()?);
-            let own = Some(address.to_string()).filter(|_| !address.is_unspecified());
+            let own = (!address.is_unspecified()).then_some(address.to_string());
             let known = names.iter().map(str::to_owned).chain(own).chain(NEAR.map(str::to_owned));
             let mut all = vec![host.to_owned()];
             for name in known {

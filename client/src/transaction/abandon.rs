@@ -65,7 +65,7 @@ impl Transaction {
         let fallback = match (blame_of_error(self.outage_errors(), error), &failure) {
             (Some(Blame::Message { error }), _) => Blame::Message { error: located(&error, caller) }.into(),
             (None, _) if is_misuse_of_join(error) => v1::Blame::unknown(text),
-            (None, Some(failure)) => reported(&failure.blame, Some(failure).filter(|_| self.counts_attempts)),
+            (None, Some(failure)) => reported(&failure.blame, self.counts_attempts.then_some(failure)),
             (None, None) if !self.is_explained() => v1::Blame::unknown(text),
             _ => v1::Blame::outage(if self.hides_errors { code_only(&text) } else { text }),
         };

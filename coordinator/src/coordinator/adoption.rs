@@ -115,7 +115,7 @@ impl Coordinator {
         }
         let is_new = attachment.attach_state != AttachState::Attached && is_complete != cx.state.is_complete(name);
         if is_new {
-            attachment.logging_adopter = Some(request).filter(|_| !is(Mutant::AttachesBeforeVerdict));
+            attachment.logging_adopter = (!is(Mutant::AttachesBeforeVerdict)).then_some(request);
             let command = Command::Verdict { resource: name.clone(), is_complete };
             self.propose(cx.out, command, Pending::Verdict { name: name.clone(), request });
         }

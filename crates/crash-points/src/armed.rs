@@ -89,7 +89,7 @@ impl Armed {
         }
         self.met.store(true, Ordering::Relaxed);
         let count_down = |left: u32| left.checked_sub(1);
-        point == self.point && self.left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, count_down) == Ok(1)
+        point == self.point && self.left.try_update(Ordering::Relaxed, Ordering::Relaxed, count_down) == Ok(1)
     }
 
     fn act(&self) {

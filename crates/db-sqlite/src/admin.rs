@@ -28,7 +28,7 @@ impl AdminConnection for SqliteAdmin {
 
     async fn query(&mut self, sql: &str) -> Result<QueryResult, AdminError> {
         let mut statement = self.0.prepare(sql).map_err(failed)?;
-        let columns: Vec<String> = statement.column_names().into_iter().map(str::to_owned).collect();
+        let columns: Vec<String> = statement.column_names().map(str::to_owned).collect();
         let row = |row: &rusqlite::Row<'_>| (0..columns.len()).map(|index| row.get_ref(index).map(text)).collect();
         let rows = statement.query_map([], row).map_err(failed)?.collect::<Result<_, _>>().map_err(failed)?;
         Ok(QueryResult { columns, rows })

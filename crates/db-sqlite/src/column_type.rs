@@ -36,7 +36,7 @@ fn declared(connection: &Connection, source: &ColumnSource) -> Option<String> {
     let (table, name, position) = match source {
         ColumnSource::Query(query) => {
             let prepared = connection.prepare(query).ok()?;
-            return prepared.columns().first()?.decl_type().map(str::to_owned);
+            return prepared.columns().next()?.decl_type().map(str::to_owned);
         }
         ColumnSource::Named { table, column } => (table, Some(column.trim_matches(['[', ']'])), None),
         ColumnSource::Numbered { table, position } => (table, None, i64::try_from(*position).ok()),

@@ -91,7 +91,7 @@ impl<R: BufRead> Text<R> {
     fn decode(&mut self) -> io::Result<()> {
         let unit = if self.encoding == Encoding::Utf16Big { u16::from_be_bytes } else { u16::from_le_bytes };
         loop {
-            let units = self.rest.chunks_exact(2).map(|pair| unit([pair[0], pair[1]]));
+            let units = self.rest.as_chunks::<2>().0.iter().map(|pair| unit([pair[0], pair[1]]));
             let text: String = char::decode_utf16(units).map_while(Result::ok).collect();
             self.rest.drain(..2 * text.encode_utf16().count());
             (self.taken, self.decoded) = (0, text.into_bytes());

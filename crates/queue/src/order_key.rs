@@ -56,7 +56,7 @@ impl StoredMessage {
             Order::Correlation if !self.properties.correlation_id.is_empty() => Some(&self.properties.correlation_id),
             // A message without a rank has arrived below level 33, and is in no key.
             Order::Correlation => self.more.as_ref()?.rank.and(self.order_key()),
-            Order::Strict => Some(STRICT_KEY).filter(|_| !is(Mutant::IgnoresStrictOrder)),
+            Order::Strict => (!is(Mutant::IgnoresStrictOrder)).then_some(STRICT_KEY),
             Order::Queue if is(Mutant::IgnoresKeysByDefault) => None,
             _ => self.order_key(),
         }

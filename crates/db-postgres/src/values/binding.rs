@@ -90,7 +90,7 @@ const DIGITS_MAX: usize = 20;
 
 /// The digits of a whole number, also of one that is written as `10000.0` or `1e4`. PostgreSQL reads only digits as an integer.
 fn whole(value: &Value<'_>) -> Option<String> {
-    let number = Some(value.source()).filter(|_| value.kind() == ValueKind::Number)?;
+    let number = (value.kind() == ValueKind::Number).then_some(value.source())?;
     let (mantissa, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
     let (sign, mantissa) = mantissa.strip_prefix('-').map_or(("", mantissa), |mantissa| ("-", mantissa));
     let (before, behind) = mantissa.split_once('.').unwrap_or((mantissa, ""));

@@ -32,8 +32,7 @@ pub fn select(connection: &Connection, sql: &str) -> rusqlite::Result<Vec<NamedF
 }
 
 fn fields(row: &Row<'_>, convert: impl Fn(ValueRef<'_>, bool) -> Field) -> rusqlite::Result<NamedFields> {
-    let columns = row.as_ref().columns();
-    let fields = columns.iter().enumerate().map(|(index, column)| {
+    let fields = row.as_ref().columns().enumerate().map(|(index, column)| {
         let is_json = column.decl_type().is_some_and(|declared| declared.eq_ignore_ascii_case("json"));
         Ok((column.name().to_owned(), convert(row.get_ref(index)?, is_json)))
     });

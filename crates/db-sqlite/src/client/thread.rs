@@ -289,7 +289,7 @@ impl Worker {
 
     fn rows(&self, sql: &str, params: Vec<Value>) -> rusqlite::Result<Rows> {
         let mut statement = self.connection.prepare_cached(sql)?;
-        let columns: Arc<[String]> = statement.column_names().into_iter().map(str::to_owned).collect();
+        let columns: Arc<[String]> = statement.column_names().map(str::to_owned).collect();
         let width = columns.len();
         let read = |row: &rusqlite::Row<'_>| (0..width).map(|index| row.get(index)).collect();
         let rows =

@@ -74,7 +74,7 @@ impl Manager {
             if search.unfinished || search.is_spent() && selectors.peek().is_some() {
                 self.cursors.replace_yielded(queue, Some(first));
                 // If messages are being removed, the result of that command resumes the search.
-                wake = Some(cx.now).filter(|_| search.removing() == 0);
+                wake = (search.removing() == 0).then_some(cx.now);
                 break;
             }
         }

@@ -241,7 +241,7 @@ impl State {
     ) -> Result<Option<Timestamp>, StoreError> {
         let mut next = None;
         self.visit_expiry(store, &mut |time, _| {
-            next = Some(time).filter(|_| Some(time) > after);
+            next = (Some(time) > after).then_some(time);
             if next.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
         Ok(next)

@@ -57,7 +57,7 @@ impl State {
         let responses = message.properties.response_queue.as_ref().filter(|_| self.may_reply(message));
         let responses = responses.and_then(|name| self.queues.named(name));
         let responses = responses.filter(|queue| !queue.is_outgoing() && *queue != QueueId::DEAD_LETTER);
-        let options = Some(&more.options).filter(|_| message.dead_letter.is_none());
+        let options = message.dead_letter.is_none().then_some(&more.options);
         let acknowledgments = options.and(more.acknowledge_queue);
         let letters = options.filter(|options| options.dead_letter_at_source).map(|_| QueueId::DEAD_LETTER);
         for queue in [responses, acknowledgments, letters, options.and(more.trace_queue)].into_iter().flatten() {

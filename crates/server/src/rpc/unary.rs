@@ -317,6 +317,7 @@ impl AdminService {
         v1::Reply { answer: Some(v1::reply::Answer::Status(status)) }
     }
 
+    #[expect(clippy::result_large_err, reason = "the error is the reply")]
     pub(super) async fn coordinator_identity(&self) -> Result<Identity, v1::Reply> {
         match self.core.identity().await {
             Ok(Some(identity)) => Ok(identity),
@@ -377,10 +378,12 @@ impl AdminService {
         }
     }
 
+    #[expect(clippy::result_large_err, reason = "the error is the reply")]
     pub(super) async fn view(&self, name: &ResourceName) -> Result<Option<ResourceView>, v1::Reply> {
         Ok(self.views().await?.into_iter().find(|view| view.resource.name == *name))
     }
 
+    #[expect(clippy::result_large_err, reason = "the error is the reply")]
     pub(super) async fn views(&self) -> Result<Vec<ResourceView>, v1::Reply> {
         match self.core.send_request(Request::Coordinator(CoordinatorRequest::ListResources)).await {
             Ok(Ok(Response::Coordinator(CoordinatorResponse::Resources(views)))) => Ok(views),

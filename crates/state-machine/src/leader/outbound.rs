@@ -32,7 +32,7 @@ pub(super) fn withhold_newer(
 /// The wire version that the destination needs for the message, and the property that needs it.
 fn required_version(message: &StoredMessage) -> Option<(u32, &'static str)> {
     let more = message.more.as_deref()?;
-    let options = Some(&more.options).filter(|_| message.dead_letter.is_none());
+    let options = message.dead_letter.is_none().then_some(&more.options);
     let has = |is_set: fn(&DeliveryOptions) -> bool| options.is_some_and(is_set);
     let properties = [
         (has(needs_destination), WAY_BACK_VERSION, "asks for acknowledgments"),

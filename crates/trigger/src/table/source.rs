@@ -90,7 +90,7 @@ impl TableSource {
             [] => Ok(()),
             keys => self.transfer(run, &mut table, keys).await,
         };
-        *kept = Some(table).filter(|_| !matches!(done, Err(Failure::Wait(_) | Failure::Schema(_))));
+        *kept = (!matches!(done, Err(Failure::Wait(_) | Failure::Schema(_)))).then_some(table);
         done.map(|()| keys.is_empty())
     }
 

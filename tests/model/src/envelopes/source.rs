@@ -89,7 +89,7 @@ impl Envelopes {
                 true
             }
             Verdict::BeginBehind(place) => {
-                source.anchor = Some(place).filter(|_| source.confirmed.is_none());
+                source.anchor = source.confirmed.is_none().then_some(place);
                 true
             }
             Verdict::Full => true,

@@ -150,7 +150,7 @@ impl World {
 
     fn fill(&mut self) {
         self.operate(Request::Coordinator(coordinator::Request::AddResource { resource: self.resource.clone() }));
-        let keyed = Some(("order", "key")).filter(|_| self.order == Order::Keys);
+        let keyed = (self.order == Order::Keys).then_some(("order", "key"));
         let mut changes = [("max-attempts", "2"), ("retry", "10ms")].into_iter().chain(keyed);
         let changes = changes.try_fold(Settings::new(), |all, (name, text)| all.set(name, text));
         let mut settings = changes.and_then(|all| SettingsInForce::default().changed(&all)).expect("they are valid");
