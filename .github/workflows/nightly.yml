@@ -31,7 +31,7 @@ jobs:
       matrix:
         part: ${{ fromJSON(needs.list.outputs.parts) }}
     container:
-      image: docker.io/library/rust:1.95-bookworm
+      image: docker.io/library/rust:1.100-bookworm
       # The tests mount file systems, and their kills leave orphans for init to reap.
       options: --privileged --init
     env:
@@ -45,6 +45,15 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
+      - name: Install the languages that Debian has in older versions
+        run: |
+          micromamba create --yes --prefix /opt/tools --override-channels --channel conda-forge \
+            python=3.15 pip openjdk=25 maven gcc=16 gxx=16
+          echo /opt/tools/bin >>"$GITHUB_PATH"
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.27"
+          cache: false
       - name: Prepare
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"

@@ -19,7 +19,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     container:
-      image: docker.io/library/rust:1.95-bookworm
+      image: docker.io/library/rust:1.100-bookworm
       # The tests mount file systems, and their kills leave orphans for init to reap.
       options: --privileged --init
     env:
@@ -29,6 +29,15 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
+      - name: Install the languages that Debian has in older versions
+        run: |
+          micromamba create --yes --prefix /opt/tools --override-channels --channel conda-forge \
+            python=3.15 pip openjdk=25 maven gcc=16 gxx=16
+          echo /opt/tools/bin >>"$GITHUB_PATH"
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.27"
+          cache: false
       - name: Prepare
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
@@ -50,10 +59,10 @@ jobs:
       - uses: actions/checkout@v6
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.13"
+          python-version: "3.15"
       - uses: actions/setup-node@v6
         with:
-          node-version: 22
+          node-version: 26
       - uses: actions/setup-dotnet@v5
         with:
           dotnet-version: 10.0.x
@@ -64,8 +73,8 @@ jobs:
       - uses: actions/setup-java@v5
         with:
           distribution: temurin
-          java-version: 17
+          java-version: 25
       # Otherwise the runner's newest SDK would be used.
       - run: dotnet new globaljson --sdk-version 10.0.100 --roll-forward latestFeature
-      - run: rustup default 1.95
+      - run: rustup default 1.100
       - run: .ci/portable.sh
