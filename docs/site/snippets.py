@@ -34,7 +34,7 @@ def collect(sources: dict[str, str]) -> Snippets:
     snippets: Snippets = {}
     for path, text in sources.items():
         parts = BEGIN.split(text)
-        for name, rest in zip(parts[1::2], parts[2::2]):
+        for name, rest in zip(parts[1::2], parts[2::2], strict=True):
             key, end = (name, PurePath(path).suffix), END.search(rest)
             if not end:
                 raise ValueError(f"{path}: the snippet {name} has no docs:end")

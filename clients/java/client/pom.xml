@@ -80,7 +80,7 @@
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-nop</artifactId>
-      <version>2.0.20</version>
+      <version>1.6.4</version>
       <scope>test</scope>
     </dependency>
     <dependency>

@@ -167,7 +167,7 @@ def send_in_savepoints(tx: handfast.Transaction, queue: str) -> list[str]:
             tx.send_many(queue, ["released", "large" * 100_000])
         with pytest.raises(handfast.QueueNotFound), transaction.atomic():
             tx.send("missing", "refused")
-    savepoint = transaction.savepoint()
+    savepoint = transaction.savepoint_create()
     tx.send(queue, "without a block")
     transaction.savepoint_rollback(savepoint)
     tx.send_with_commit(queue, "2")

@@ -95,7 +95,7 @@ export class TestServer {
   async drain(worker: Worker, options: DrainOptions = {}): Promise<void> {
     const timeout = asMilliseconds("timeout", asOptions("drain", options, ["timeout"]).timeout ?? DRAINED_WITHIN);
     // The worker may come from another copy of this package.
-    if (!("withConsumers" in Object(worker))) {
+    if (!("withConsumers" in (Object(worker) as object))) {
       throw new TypeError(`drain needs a Worker, not ${typeOf(worker)}`);
     }
     this.#checkOpen();

@@ -43,7 +43,7 @@ def joined(connection: Any) -> Django | None:
 class _SavepointsUpTo:
     """The IDs of a connection's first `count` savepoints, which end in their numbers.
 
-    Django's own set for an `on_commit` callback lacks the savepoints of `transaction.savepoint()`.
+    Django's own set for an `on_commit` callback lacks the savepoints of `savepoint_create()`.
     """
 
     def __init__(self, count: int) -> None:

@@ -54,7 +54,7 @@ class PoolTest {
     }
 
     private static String withMariadbDriver(TestDatabase database) {
-        return database.jdbcUrl().replace("jdbc:mysql", "jdbc:mariadb");
+        return database.jdbcUrl().replace("jdbc:mysql", "jdbc:mariadb") + "&sslMode=disable";
     }
 
     private static HikariDataSource pool(String url) {

@@ -34,7 +34,7 @@ public interface TestHandler {
         String place = "://127.0.0.1:" + uri.getPort() + uri.getPath() + "?user=" + uri.getUserInfo();
         return switch (uri.getScheme()) {
             case "sqlite" -> "jdbc:sqlite:" + uri.getPath() + "?transaction_mode=IMMEDIATE&busy_timeout=60000";
-            case "mysql" -> "jdbc:mariadb" + place;
+            case "mysql" -> "jdbc:mariadb" + place + "&sslMode=disable";
             default -> "jdbc:postgresql" + place;
         };
     }
