@@ -46,7 +46,7 @@ class Cluster:
             process.kill()
             process.wait()
 
-    def spawn(self, line: str, **variables: str) -> "subprocess.Popen[str]":
+    def spawn(self, line: str, **variables: str) -> subprocess.Popen[str]:
         environment = {**os.environ, "HANDFAST_SERVER": "http://" + ",".join(self.members), **variables}
         process = subprocess.Popen([PROGRAM, *line.split()], env=environment, stdin=PIPE, stdout=PIPE, text=True)
         self.processes.append(process)

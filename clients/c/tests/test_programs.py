@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import contextlib
+import ctypes
 import json
 import os
 import random
@@ -100,14 +100,14 @@ def test_a_monitor_ships_and_books_each_order_once(shop: Handfast, ledger: Handf
         before = show(ledger, "bookings")["messages"]
         with subprocess.Popen(monitor, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as running:
             assert running.stdout
-            # A descriptor never refers to another process that has got the same id.
-            processes = [pidfd for pid in running.stdout.readline().split() for pidfd in open_process(int(pid))]
+            # A descriptor never refers to another process that has got the same id. Not every Python has pidfd_open.
+            libc, pids = ctypes.CDLL(None), running.stdout.readline().split()
+            processes = [pidfd for pid in pids if (pidfd := libc.pidfd_open(int(pid), 0)) >= 0]
             while show(ledger, "bookings")["messages"] == before and running.poll() is None:
                 time.sleep(0.002)
             time.sleep(random.uniform(0, 0.02))
             if kill % 5 < len(processes):
-                with contextlib.suppress(ProcessLookupError):
-                    signal.pidfd_send_signal(processes[kill % 5], signal.SIGKILL)
+                libc.pidfd_send_signal(processes[kill % 5], signal.SIGKILL, None, 0)
             else:
                 server = shop if kill % 5 == 3 else ledger
                 server.kill()
@@ -126,10 +126,3 @@ def test_a_monitor_ships_and_books_each_order_once(shop: Handfast, ledger: Handf
     assert (show(shop, "orders")["locked"], show(shop, "orders")["messages"]) == (0, 0)
     for server in (shop, ledger):
         assert json.loads(server.run("transaction", "list", "--in-doubt", "--output", "json")) == []
-
-
-def open_process(pid: int) -> list[int]:
-    try:
-        return [os.pidfd_open(pid)]
-    except ProcessLookupError:
-        return []
