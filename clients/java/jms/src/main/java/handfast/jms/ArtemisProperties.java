@@ -1,40 +1,40 @@
 package handfast.jms;
 
-import java.util.Set;
-import java.util.concurrent.ConcurrentHashMap;
+import handfast.Received;
+import handfast.SendOptions;
+import jakarta.jms.MessageFormatException;
+import java.util.Locale;
+import java.util.Map;
+import java.util.Objects;
 
-/** The message properties with which programs for ActiveMQ Artemis schedule and deduplicate their sends. */
+/** The message properties with which programs for ActiveMQ Artemis schedule, deduplicate and read dead letters. */
 final class ArtemisProperties {
     private static final String SCHEDULED = "_AMQ_SCHED_DELIVERY";
     private static final String DUPLICATE_ID = "_AMQ_DUPL_ID";
-    private static final Set<String> WARNED = ConcurrentHashMap.newKeySet();
 
     private ArtemisProperties() { }
 
-    /** Returns the milliseconds until the message is due, or 0. Artemis too takes only a number. */
-    static long delay(JmsMessage message, long now) {
-        Object due = message.properties().get(SCHEDULED);
-        if (due instanceof Number time) {
-            return Math.max(now, time.longValue()) - now;
-        }
-        if (due != null) {
-            warnOnce(SCHEDULED, "because it is not a number; set it with setLongProperty");
-        }
-        return 0;
+    /** Returns the milliseconds until the message is due, or 0. */
+    static long delay(JmsMessage message, long now) throws MessageFormatException {
+        return switch (message.properties().get(SCHEDULED)) {
+            case null -> 0;
+            case Number due -> Math.max(now, due.longValue()) - now;
+            default -> throw new MessageFormatException(SCHEDULED + " must be a number; set it with setLongProperty");
+        };
     }
 
-    /** An idempotent send cannot stand in: it refuses a repetition that differs, as each does by its timestamp. */
-    static void warnOfDuplicateId(JmsMessage message) {
-        if (message.properties().get(DUPLICATE_ID) != null) {
-            warnOnce(DUPLICATE_ID, "so a repeated send arrives again; send with the Java client's "
-                + "SendOptions.withOnce, or let the receiver skip the ids that it has stored");
-        }
+    /**
+     * Returns the idempotent send for the message's duplicate ID, which holds for one destination, or null. The server
+     * refuses its repetition as a different message, because each send has another JMSMessageID.
+     */
+    static SendOptions once(JmsMessage message, String queue) {
+        Object id = message.properties().get(DUPLICATE_ID);
+        return id == null ? null
+                : SendOptions.DEFAULT.withOnce("jms " + Texts.hash(queue.toLowerCase(Locale.ROOT), id.toString()));
     }
 
-    private static void warnOnce(String property, String explanation) {
-        if (WARNED.add(property)) {
-            Errors.LOG.log(System.Logger.Level.WARNING, "the property " + property + " has no effect, " + explanation,
-                new IllegalStateException("the first such send was called here"));
-        }
+    static void addOrigin(Received letter, Map<String, Object> properties) {
+        properties.put("_AMQ_ORIG_QUEUE", letter.deadLetter().queue());
+        properties.put("_AMQ_ORIG_ADDRESS", Objects.requireNonNullElse(letter.topic(), letter.deadLetter().queue()));
     }
 }

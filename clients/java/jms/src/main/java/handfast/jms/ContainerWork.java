@@ -2,6 +2,7 @@ package handfast.jms;
 
 import handfast.Handfast;
 import handfast.Received;
+import handfast.SendOptions;
 import handfast.Stop;
 import handfast.XaSession;
 import jakarta.jms.JMSException;
@@ -34,23 +35,28 @@ final class ContainerWork extends Work {
 
     @Override
     void refuse(Delivery delivery, JMSException cause) throws JMSException {
-        if (delivery.own() != null) {
-            super.refuse(delivery, cause);
-            return;
-        }
+        super.refuse(delivery, cause);
+        failBranch(cause);
+    }
+
+    @Override
+    void failBranch(JMSException cause) throws JMSException {
         try (PooledConnection.Handle handle = pool.call()) {
-            Errors.runChecked(() -> handle.session().setRollbackOnly(cause));
+            XaSession branch = handle.session();
+            if (branch.isInBranch() && !branch.hasLostBranch()) {
+                Errors.runChecked(() -> branch.setRollbackOnly(cause));
+            }
         }
     }
 
     @Override
-    String send(String queue, handfast.Message message, boolean timed) throws JMSException {
+    String send(String queue, handfast.Message message, SendOptions options, boolean timed) throws JMSException {
         try (PooledConnection.Handle handle = pool.call()) {
             XaSession branch = handle.session();
             if (branch.isInBranch()) {
-                return Errors.checked(() -> branch.send(queue, message));
+                return Errors.checked(() -> branch.send(queue, message, options));
             }
         }
-        return super.send(queue, message, timed);
+        return super.send(queue, message, options, timed);
     }
 }

@@ -98,12 +98,11 @@ final class Dispatcher {
             // A listener that is added from now on ends this turn's wait.
             int count = count();
             Deadline deadline = count <= 1 ? Deadline.never() : Deadline.in(idle ? 1 + ROUND_MS / count : 0);
-            session.work().acknowledgeDeferred(consumer);
             Delivery delivery = consumer.take(deadline, turn.stop());
             if (delivery != null) {
                 JmsMessage message = decode(consumer, delivery);
                 // A branch can start or end as soon as the turn is in its listener.
-                session.work().enterListener(delivery);
+                session.work().enterListener();
                 turn.enterListener();
                 session.work().leaveListener(delivery, deliver(delivery, message, listener));
             }

@@ -41,6 +41,7 @@ public class HandfastConnectionFactory
     private volatile String clientId;
     private volatile String[] trustedPackages = {};
     private volatile int prefetch;
+    private volatile boolean dropExpired;
     private transient volatile Supplier<OuterTransaction> outerTransactions;
     private transient volatile Consumer<Destination> consumerObserver;
 
@@ -110,6 +111,16 @@ public class HandfastConnectionFactory
         prefetch = parsePrefetch(value);
     }
 
+    /** Returns whether expired messages are dropped. */
+    public boolean isDropExpired() {
+        return dropExpired;
+    }
+
+    /** Sets whether the messages of a new connection are dropped at their time to live, and not dead-lettered. */
+    public void setDropExpired(boolean value) {
+        dropExpired = value;
+    }
+
     /**
      * Makes each send of a new connection ask for the calling thread's transaction, and join it unless that is null.
      * The session's own commit and rollback then do not affect the send. The exceptions of
@@ -143,7 +154,7 @@ public class HandfastConnectionFactory
                 ? HandfastXAConnectionFactory.class : HandfastConnectionFactory.class;
         return HandfastObjectFactory.reference(type,
                 "url", url, "key", key, "clientID", clientId, "trustedPackages", String.join(",", trustedPackages),
-                "prefetch", Integer.toString(prefetch));
+                "prefetch", Integer.toString(prefetch), "dropExpired", Boolean.toString(dropExpired));
     }
 
     final <C extends JmsConnection> C connect(Constructor<C> constructor, Domain domain, String password)
@@ -159,6 +170,7 @@ public class HandfastConnectionFactory
         connection.setOuterTransactions(outerTransactions);
         connection.setConsumerObserver(consumerObserver);
         connection.setPrefetchMs(prefetch == 0 ? 0 : Prefetch.HOLD_MS);
+        connection.setDropsExpired(dropExpired);
         try {
             return SessionTransaction.observed(connection, () -> {
                 Errors.runChecked(client::checkConnection);

@@ -73,6 +73,7 @@ public final class HandfastInitialContextFactory implements InitialContextFactor
         HandfastConnectionFactory factory = new HandfastXAConnectionFactory(url);
         factory.setKey((String) entries.get(Context.SECURITY_CREDENTIALS));
         factory.setPrefetch(HandfastConnectionFactory.parsePrefetch(entries.get("prefetch")));
+        factory.setDropExpired(Boolean.parseBoolean(String.valueOf(entries.get("dropExpired"))));
         if (entries.get("trustedPackages") instanceof String packages) {
             factory.setTrustedPackages(List.of(packages.split(",")));
         }

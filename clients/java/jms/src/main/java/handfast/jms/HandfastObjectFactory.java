@@ -41,6 +41,7 @@ public final class HandfastObjectFactory implements ObjectFactory {
         factory.setKey(value(reference, "key"));
         factory.setClientID(value(reference, "clientID"));
         factory.setPrefetch(HandfastConnectionFactory.parsePrefetch(value(reference, "prefetch")));
+        factory.setDropExpired(Boolean.parseBoolean(value(reference, "dropExpired")));
         String packages = value(reference, "trustedPackages");
         if (packages != null) {
             factory.setTrustedPackages(List.of(packages.split(",")));

@@ -49,6 +49,7 @@ class JmsConnection implements QueueConnection, TopicConnection {
     private volatile Object origin;
     /** How long the transacted sessions hold a prefetched message, or 0. */
     private volatile long prefetchMs;
+    private volatile boolean dropsExpired;
     private volatile Supplier<OuterTransaction> outerTransactions;
     private volatile Consumer<Destination> consumerObserver;
     private Claim clientIdClaim;
@@ -73,6 +74,14 @@ class JmsConnection implements QueueConnection, TopicConnection {
 
     final void setOrigin(Object value) {
         origin = value;
+    }
+
+    final void setDropsExpired(boolean value) {
+        dropsExpired = value;
+    }
+
+    final boolean dropsExpired() {
+        return dropsExpired;
     }
 
     final void setPrefetchMs(long value) {

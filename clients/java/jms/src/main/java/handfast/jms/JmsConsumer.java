@@ -117,9 +117,6 @@ final class JmsConsumer implements QueueReceiver, TopicSubscriber {
         if (listener != null) {
             throw new IllegalStateException("a consumer with a message listener cannot also receive");
         }
-        if (!session.work().beginReceive(this)) {
-            return null;
-        }
         if (!deadline.hasPassed()) {
             UnsentRequests.warnIfAwaited(destination, selector);
         }
@@ -152,7 +149,7 @@ final class JmsConsumer implements QueueReceiver, TopicSubscriber {
             delivery.release();
             throw unreadable;
         }
-        session.work().acknowledge(delivery);
+        delivery.acknowledge();
         return result;
     }
 
@@ -224,7 +221,6 @@ final class JmsConsumer implements QueueReceiver, TopicSubscriber {
         if (first) {
             session.forget(this);
             session.work().pauseReceiving();
-            session.work().acknowledgeDeferred(this);
             source.release().run();
         }
     }

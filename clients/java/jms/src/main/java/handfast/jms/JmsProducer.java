@@ -1,5 +1,7 @@
 package handfast.jms;
 
+import handfast.RefusedException;
+import handfast.SendOptions;
 import handfast.Tracing;
 import jakarta.jms.CompletionListener;
 import jakarta.jms.Destination;
@@ -11,6 +13,7 @@ import jakarta.jms.Queue;
 import jakarta.jms.QueueSender;
 import jakarta.jms.Topic;
 import jakarta.jms.TopicPublisher;
+import java.util.List;
 
 /** A producer of the classic API, for queues and topics. */
 final class JmsProducer implements QueueSender, TopicPublisher {
@@ -68,7 +71,7 @@ final class JmsProducer implements QueueSender, TopicPublisher {
     }
 
     private void observed(Errors.Action send) throws JMSException {
-        SessionTransaction.observed(session.connection(), () -> {
+        session.sending(() -> {
             send.run();
             return null;
         });
@@ -91,11 +94,11 @@ final class JmsProducer implements QueueSender, TopicPublisher {
         connection.destinations().checkNotDropped(to);
         JmsMessage own = ForeignMessages.adopt(message);
         Work work = SessionTransaction.workOfSend(session, own.getJMSReplyTo());
+        SendOptions once = ArtemisProperties.once(own, queue);
 
         // Copies get ids of their own, and a transaction may keep the message until its commit.
-        String id = copied || work.defersSends() ? connection.newMessageId() : null;
+        String id = copied || work.defersSends() || once != null ? connection.newMessageId() : null;
         long now = System.currentTimeMillis();
-        ArtemisProperties.warnOfDuplicateId(own);
         Envelope envelope = deliveryDelay > 0 ? new Envelope(mode, level, life, deliveryDelay, false)
                 : new Envelope(mode, level, life, ArtemisProperties.delay(own, now), true);
         envelope.stamp(own, to, id, now);
@@ -104,23 +107,47 @@ final class JmsProducer implements QueueSender, TopicPublisher {
         }
         String publisher = copied ? connection.publisher() : null;
         MessageMapping.Encoded mapped = Errors.checked(() -> MessageMapping.encode(own, envelope, publisher));
-        handfast.Message encoded = mapped.message();
+        handfast.Message encoded = mapped.message().withDropExpired(envelope.expires() && connection.dropsExpired());
 
         AsyncSends async = session.asyncSends();
-        if (listener != null && !work.sendsInTransaction()) {
+        if (listener != null && !work.sendsInTransaction() && once == null) {
             handfast.Message traced = Tracing.withCurrentContext(connection.client(), encoded);
             async.send(new AsyncSends.Pending(this, queue, traced, message, listener));
             return;
         }
         async.awaitSent();
-        String assigned = mapped.bodyBytes() > SMALL_BYTES_MAX
-                ? work.sendLarge(queue, encoded) : work.send(queue, encoded, envelope.isTimed());
-        UnsentRequests.noteSend(queue, own, work);
-        if (id == null) {
-            message.setJMSMessageID(CorrelationIds.ID + assigned);
+        if (once != null) {
+            sendOnce(work, queue, encoded, once);
+        } else {
+            String assigned = mapped.bodyBytes() > SMALL_BYTES_MAX ? work.sendLarge(queue, encoded)
+                    : work.send(queue, encoded, SendOptions.DEFAULT, envelope.isTimed());
+            if (id == null) {
+                message.setJMSMessageID(CorrelationIds.ID + assigned);
+            }
         }
+        UnsentRequests.noteSend(queue, own, work);
         if (listener != null) {
             async.sentInTransaction(new AsyncSends.Pending(this, queue, encoded, message, listener));
+        }
+    }
+
+    /**
+     * Drops a duplicate. As in Artemis, it also fails the commit of its session's transaction, because a program may
+     * mark only one message of that. A transaction that the send has merely joined goes on.
+     */
+    private void sendOnce(Work work, String queue, handfast.Message message, SendOptions once) throws JMSException {
+        if (work != session.work() && work.sendsInTransaction()) {
+            if (!Errors.checked(() -> work.client.send(queue, List.of(), once)).repeated()) {
+                work.send(queue, message, once, true);
+            }
+            return;
+        }
+        try {
+            work.send(queue, message, once, true);
+        } catch (JMSException error) {
+            if (!Errors.isRefusal(error.getCause(), RefusedException.ID_USED)) {
+                throw error;
+            }
         }
     }
 

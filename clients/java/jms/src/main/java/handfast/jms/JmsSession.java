@@ -276,9 +276,23 @@ class JmsSession implements QueueSession, TopicSession {
         return (TemporaryTopic) connection.destinations().createTemporary(true);
     }
 
+    /** Runs a send, or a call that a send needs. Its failure rolls back a transaction that may have a database. */
+    <T> T sending(Errors.Call<T> call) throws JMSException {
+        try {
+            return SessionTransaction.observed(connection, call);
+        } catch (JMSException error) {
+            try {
+                work.failBranch(error);
+            } catch (JMSException alsoFailed) {
+                error.addSuppressed(alsoFailed);
+            }
+            throw error;
+        }
+    }
+
     @Override
     public JmsProducer createProducer(Destination destination) throws JMSException {
-        return SessionTransaction.observed(connection, () -> {
+        return sending(() -> {
             checkOpen();
             if (destination != null) {
                 connection.destinations().checkForSending(destination);

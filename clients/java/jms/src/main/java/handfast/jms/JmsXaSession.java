@@ -28,7 +28,6 @@ final class JmsXaSession extends JmsSession implements XAQueueSession, XATopicSe
     @Override
     public void setMessageListener(MessageListener listener) throws JMSException {
         super.setMessageListener(listener);
-        work.returnToPool();
         if (work.hasLostBranch()) {
             throw new IllegalStateException("the transaction manager has rolled back this session's branch, probably "
                     + "at its timeout; close the session, or begin another transaction");
@@ -58,31 +57,14 @@ final class JmsXaSession extends JmsSession implements XAQueueSession, XATopicSe
     }
 
     @Override
-    void acknowledge() throws JMSException {
-        checkOpen();
-        work.acknowledgeReceived();
-    }
-
-    @Override
-    public void recover() throws JMSException {
-        checkOpen();
-        if (!work.recover()) {
-            throw new IllegalStateException("this XA session has no message that it can recover; CLIENT_ACKNOWLEDGE "
-                    + "needs a connection factory without XA");
-        }
-    }
-
-    @Override
     public void commit() throws JMSException {
         checkOpen();
-        work.commit();
         throw new TransactionInProgressException("only the transaction manager commits an XA session");
     }
 
     @Override
     public void rollback() throws JMSException {
         checkOpen();
-        work.rollback("the JMS session was rolled back");
         throw new TransactionInProgressException("only the transaction manager rolls back an XA session");
     }
 }

@@ -2,6 +2,7 @@ package handfast.jms;
 
 import handfast.Handfast;
 import handfast.Message;
+import handfast.SendOptions;
 import handfast.SqlExecutor;
 import jakarta.jms.JMSException;
 import java.util.LinkedHashSet;
@@ -34,9 +35,9 @@ final class LateSends extends Work {
     }
 
     @Override
-    String send(String queue, Message message, boolean timed) throws JMSException {
+    String send(String queue, Message message, SendOptions options, boolean timed) throws JMSException {
         undecided.add(Errors.checked(() -> client.within(resource, executor, tx -> {
-            tx.send(queue, message);
+            tx.send(queue, message, options);
             return tx.id();
         })));
         return null;

@@ -6,6 +6,7 @@ import handfast.HandfastException;
 import handfast.ReceiveOptions;
 import handfast.Received;
 import handfast.RefusedException;
+import handfast.SendOptions;
 import handfast.Stop;
 import handfast.Transaction;
 import handfast.WaitInterruptedException;
@@ -166,11 +167,18 @@ final class LocalWork extends Work {
     }
 
     @Override
-    String send(String queue, handfast.Message message, boolean timed) throws JMSException {
+    String send(String queue, handfast.Message message, SendOptions options, boolean timed) throws JMSException {
         if (!transacted) {
-            return super.send(queue, message, timed);
+            return super.send(queue, message, options, timed);
         }
         addSend(() -> {
+            if (options != SendOptions.DEFAULT) {
+                // A refusal then fails the commit, also if this is the first send.
+                hasWork = true;
+                transaction().flush();
+                transaction.send(queue, message, options);
+                return;
+            }
             transaction().sendWithCommit(queue, message);
             if (timed) {
                 transaction.flush();
@@ -179,7 +187,7 @@ final class LocalWork extends Work {
         return null;
     }
 
-    /** A refusal for its size leaves the transaction usable, so that the program can send something else. */
+    /** Without a database, a refusal for its size leaves the transaction usable, as the specification has it. */
     @Override
     String sendLarge(String queue, handfast.Message message) throws JMSException {
         if (!transacted) {

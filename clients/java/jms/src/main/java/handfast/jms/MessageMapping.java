@@ -224,6 +224,7 @@ final class MessageMapping {
         Received.DeadLetter dead = received.deadLetter();
         if (dead != null) {
             properties.put(ORIGINAL_QUEUE, dead.queue());
+            ArtemisProperties.addOrigin(received, properties);
             properties.put(DEAD_REASON, dead.reason());
             properties.put(DEAD_ERROR, dead.error());
             properties.put(DEAD_TIME, dead.diedAt() == null ? 0 : dead.diedAt().toEpochMilli());

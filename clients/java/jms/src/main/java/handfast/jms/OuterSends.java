@@ -2,6 +2,7 @@ package handfast.jms;
 
 import handfast.Handfast;
 import handfast.Message;
+import handfast.SendOptions;
 import jakarta.jms.JMSException;
 import java.util.function.BooleanSupplier;
 
@@ -30,8 +31,8 @@ final class OuterSends extends Work {
     }
 
     @Override
-    String send(String queue, Message message, boolean timed) throws JMSException {
-        Errors.runChecked(() -> outer.send(client, queue, message));
+    String send(String queue, Message message, SendOptions options, boolean timed) throws JMSException {
+        Errors.runChecked(() -> outer.send(client, queue, message, options));
         return null;
     }
 }

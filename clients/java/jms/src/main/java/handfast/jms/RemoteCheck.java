@@ -6,6 +6,7 @@ import handfast.Handfast;
 import handfast.Received;
 import handfast.RefusedException;
 import handfast.Subscription;
+import jakarta.jms.JMSException;
 import java.time.Instant;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicReference;
@@ -74,10 +75,10 @@ final class RemoteCheck {
     }
 
     /**
-     * Throws from a refusal until the remote has accepted a request. For a user who cannot make one, it also throws
-     * from an end until its dead letter is gone or a later copy arrives. It never waits for the remote.
+     * Throws once for an end, and from a refusal until the remote has accepted a request. For a user who cannot make
+     * one, it throws from an end until its dead letter is gone or a later copy arrives. It never waits for the remote.
      */
-    synchronized void run(Handfast client, Subscriber subscriber) throws RemoteRequest.Refused {
+    synchronized void run(Handfast client, Subscriber subscriber) throws JMSException {
         try {
             // The answer to a request that is on its way may be older than the end.
             if (!isAsking && endDue.hasPassed()) {
@@ -107,20 +108,21 @@ final class RemoteCheck {
         return endedAt != null && ended != null && !workedAt.get().isAfter(endedAt);
     }
 
-    private void lookForEnd(Handfast client, Subscriber subscriber) {
+    private void lookForEnd(Handfast client, Subscriber subscriber) throws JMSException {
         Instant reportedAt = request.nextEnd(client);
+        endDue = Deadline.in(SubscriptionCheck.INTERVAL.toMillis());
         if (reportedAt != null) {
-            Errors.LOG.log(System.Logger.Level.WARNING, "the remote has deleted " + topic + " or unsubscribed " + queue
-                    + ", so publications may have been missed; see `handfast dead-letter list --queue "
-                    + shellWord(topic) + "`");
             due = Deadline.in(0);
             endedAt = reportedAt;
             ended = subscriber.find(topic, queue);
-        } else if (hasEnded()) {
+            throw new JMSException("the remote has deleted " + topic + " or unsubscribed " + queue + ", so "
+                    + "publications may have been missed; see `handfast dead-letter list --queue " + shellWord(topic)
+                    + "`");
+        }
+        if (hasEnded()) {
             // The letter may have been removed or returned.
             endedAt = new RemoteRequest(topic, queue).nextEnd(client);
         }
-        endDue = Deadline.in(SubscriptionCheck.INTERVAL.toMillis());
     }
 
     /** Returns the time until the next step. */

@@ -17,7 +17,6 @@ import java.util.Map;
 /** The steps that change a durable subscription. They dead-letter what the specification removes from it. */
 final class SubscriptionChange {
     private static final long ANSWERED_WITHIN_MS = 15_000;
-    private static final long FIRST_ANSWER_WITHIN_MS = 5_000;
     /** How long a consumer that a change has refused may take to release its claim. */
     private static final long RELEASED_WITHIN_MS = 200;
 
@@ -150,7 +149,7 @@ final class SubscriptionChange {
         if (request == null) {
             return;
         }
-        if (isAnswered(request, ANSWERED_WITHIN_MS)) {
+        if (isAnswered(request)) {
             request.checkNotRefused(client);
         } else {
             warnOfDelay("the change of " + queue, topic);
@@ -163,7 +162,7 @@ final class SubscriptionChange {
             return;
         }
         String failure = "the subscription stays with its old topic, because ";
-        if (!isAnswered(request, ANSWERED_WITHIN_MS)) {
+        if (!isAnswered(request)) {
             throw new JMSException(failure + "the remote of " + topic + " has not answered; see `handfast remote "
                     + "list`, and try again");
         }
@@ -189,15 +188,13 @@ final class SubscriptionChange {
         awaitAcceptance(request, topic, queue);
     }
 
-    /** Follows the subscribing of a queue. A refusal is left to {@link RemoteCheck}, which repeats the request. */
-    void awaitFirstAnswer(String topic, String queue) throws JMSException {
-        if (topic.contains("@") && !isAnswered(new RemoteRequest(topic, queue), FIRST_ANSWER_WITHIN_MS)) {
-            warnOfDelay("the subscription of " + queue, topic);
-        }
+    /** Returns false if a remote stays silent. A refusal is left to {@link RemoteCheck}, which repeats the request. */
+    boolean awaitFirstAnswer(String topic, String queue) throws JMSException {
+        return !topic.contains("@") || isAnswered(new RemoteRequest(topic, queue));
     }
 
-    private boolean isAnswered(RemoteRequest request, long millis) throws JMSException {
-        return Deadline.in(millis).await(() -> !request.isWaiting(client));
+    private boolean isAnswered(RemoteRequest request) throws JMSException {
+        return Deadline.in(ANSWERED_WITHIN_MS).await(() -> !request.isWaiting(client));
     }
 
     private static void warnOfDelay(String what, String topic) {

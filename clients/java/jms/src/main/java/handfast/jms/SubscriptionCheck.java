@@ -23,6 +23,7 @@ final class SubscriptionCheck {
     private Deadline queueDue = next();
     private Deadline topicDue = next();
     private boolean hasEnded;
+    private boolean hasGap;
 
     /** For a local topic. {@code claim} is null for a temporary queue, whose name is never used again. */
     SubscriptionCheck(Handfast client, String queue, SubscriptionClaim claim) {
@@ -42,8 +43,17 @@ final class SubscriptionCheck {
         return Deadline.in(INTERVAL.toMillis());
     }
 
-    /** Checks that the queue is still the one that the consumer has opened. */
+    void noteGap() {
+        hasGap = true;
+    }
+
+    /** Checks that the queue is still the one that the consumer has opened. It reports a gap once. */
     void checkQueue() throws JMSException {
+        if (hasGap) {
+            hasGap = false;
+            throw new JMSException("the subscription of " + queue + " had ended, for example with its topic, and may "
+                    + "have missed messages; this consumer has subscribed again");
+        }
         if (claim != null) {
             if (hasEnded) {
                 throw ended();

@@ -20,6 +20,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
 
@@ -80,6 +81,8 @@ final class Subscriptions {
     private final Deletions deletions;
     private final Subscriber subscriber;
     private final SubscriptionChange change;
+    /** Whether the consumer that is opening a resumed subscription has to report a gap. */
+    private final Map<Identity, Boolean> gaps = new ConcurrentHashMap<>();
 
     Subscriptions(Handfast client, Destinations destinations, Deletions deletions) {
         this.client = client;
@@ -141,6 +144,9 @@ final class Subscriptions {
             SubscriptionClaim kept =
                     Errors.checked(() -> new SubscriptionClaim(client, claim, queue, label, kind != Kind.DURABLE));
             SubscriptionCheck check = Errors.checked(() -> watch(topic, queue, kept));
+            if (Boolean.TRUE.equals(gaps.remove(identity))) {
+                check.noteGap();
+            }
             return identity.durable() ? new Source(queue, kept::release, check, null)
                     : new Source(queue, leave(identity, kept, queue), check, renewal);
         } catch (JMSException error) {
@@ -234,14 +240,15 @@ final class Subscriptions {
             client.setQueue(queue, Map.of("label", label));
         }
         if (subscribed == null) {
-            return resume(identity, claim, queue, topic, filter, settings);
+            // One that is not durable reports its gap when it renews itself, and an interrupted change has had no gap.
+            return resume(identity, claim, queue, topic, filter, settings, identity.durable() && marked.size() == 1);
         }
         if (identity.durable() && !claim.isContested() && !isMoving(subscribed)
                 && marked.stream().anyMatch(other -> other != subscribed && isPartOfChange(other))) {
             change.confirmMove(topic, queue);
         }
         if (order != null && !subscribed.settings().containsKey(ORDER)) {
-            setOrder(queue, order);
+            setOrder(queue, order, claim);
         }
         return queue;
     }
@@ -294,13 +301,10 @@ final class Subscriptions {
 
     /** Handles a queue that has the right label, but no active subscription that this user sees. */
     private String resume(Identity identity, Claim claim, String queue, String topic, Filter filter,
-            Map<String, String> settings) throws JMSException {
+            Map<String, String> settings, boolean hasGap) throws JMSException {
         if (subscriber.hasLost(queue)) {
             filter.subscribe(client, subscriber, topic, queue);
-            change.awaitFirstAnswer(topic, queue);
-            Errors.LOG.log(System.Logger.Level.WARNING, "the subscription " + identity.name() + " had ended, for "
-                    + "example with its topic, and may have missed messages; it has subscribed again, and keeps those "
-                    + "in " + queue);
+            gaps.put(identity, hasGap);
             return queue;
         }
         Instant createdAt = client.queueCreatedAt(queue);
@@ -325,6 +329,7 @@ final class Subscriptions {
         if (letters != null) {
             Errors.LOG.log(System.Logger.Level.WARNING, queue + " is created again without --dead-letter " + letters);
         }
+        gaps.put(identity, hasGap);
         return createAndAwait(identity, topic, filter, kept);
     }
 
@@ -411,13 +416,15 @@ final class Subscriptions {
         return created;
     }
 
-    /** With a backlog, the server changes the order only between "queue" and "key". */
-    private void setOrder(String queue, String order) {
+    /** With a backlog, the server changes the order only between "queue" and "key". One consumer may drain it. */
+    private void setOrder(String queue, String order, Claim claim) throws JMSException {
         try {
             client.setQueue(queue, Map.of(ORDER, order));
         } catch (RefusedException error) {
-            Errors.LOG.log(System.Logger.Level.WARNING, queue + " lacks the --order " + order + " of its topic, so "
-                    + "use one consumer until it has that setting: " + error.getMessage());
+            if (claim.isContested()) {
+                throw Errors.linked(new IllegalStateException(queue + " lacks the --order " + order + " of its topic, "
+                        + "so it takes only one consumer until it has that setting: " + error.getMessage()), error);
+            }
         }
     }
 
@@ -453,7 +460,11 @@ final class Subscriptions {
     private String createAndAwait(Identity identity, String topic, Filter filter, Map<String, String> wanted)
             throws JMSException {
         String queue = create(identity, topic, filter, wanted);
-        change.awaitFirstAnswer(topic, queue);
+        if (!change.awaitFirstAnswer(topic, queue)) {
+            change.delete(queue);
+            throw new JMSException("the subscription " + identity.name() + " was not made, because the remote of "
+                    + topic + " has not answered; see `handfast remote list`, and try again");
+        }
         return queue;
     }
 

@@ -3,6 +3,7 @@ package handfast.jms;
 import handfast.Handfast;
 import handfast.ReceiveOptions;
 import handfast.Received;
+import handfast.SendOptions;
 import handfast.Stop;
 import handfast.Transaction;
 import jakarta.jms.JMSException;
@@ -26,11 +27,6 @@ class Work {
 
     final Transaction begin() {
         return client.begin(TIMEOUT);
-    }
-
-    /** Precedes each call of receive. Returns false if that is to return no message. */
-    boolean beginReceive(JmsConsumer consumer) {
-        return true;
     }
 
     /** Returns null if there is no message, which may be before the wait is over. */
@@ -57,18 +53,13 @@ class Work {
         delivery.release();
     }
 
-    /** Follows a receive whose message the program is about to get. */
-    void acknowledge(Delivery delivery) throws JMSException {
-        delivery.acknowledge();
-    }
-
-    /** Does what {@link #acknowledge} has put off, because this consumer closes or asks for another message. */
-    void acknowledgeDeferred(JmsConsumer consumer) {
-        // Only an XA session puts it off.
+    /** Keeps the calling thread's XA branch from committing, because a database may take part in its transaction. */
+    void failBranch(JMSException cause) throws JMSException {
+        // This session has no branches.
     }
 
     /** Precedes the call of a listener, on its thread. */
-    void enterListener(Delivery delivery) {
+    void enterListener() {
         // Only in an XA session does a listener's work depend on its message.
     }
 
@@ -101,13 +92,13 @@ class Work {
     }
 
     /** Returns the id that the server has assigned. The times of a {@code timed} message begin with this call. */
-    String send(String queue, handfast.Message message, boolean timed) throws JMSException {
-        return Errors.checked(() -> client.send(queue, message));
+    String send(String queue, handfast.Message message, SendOptions options, boolean timed) throws JMSException {
+        return Errors.checked(() -> client.send(queue, message, options).ids().get(0));
     }
 
     /** The same for a message that is too large to wait for the commit. */
     String sendLarge(String queue, handfast.Message message) throws JMSException {
-        return send(queue, message, true);
+        return send(queue, message, SendOptions.DEFAULT, true);
     }
 
     /** Commits or acknowledges what the session has done. */

@@ -2,24 +2,24 @@ package handfast.jms;
 
 import handfast.Handfast;
 import handfast.Received;
+import handfast.SendOptions;
 import handfast.Stop;
 import handfast.XaSession;
+import jakarta.jms.IllegalStateException;
 import jakarta.jms.JMSException;
 import java.time.Duration;
 import javax.transaction.xa.XAResource;
 
-/** The branches of an XA session. It leaves the calls between them to {@link UnenlistedWork}. */
+/** The branches of an XA session. Between them, each send commits alone. */
 final class XaWork extends Work {
     /** The calls in a branch take turns, so a listener's wait lets those of other threads in after this time. */
     private static final Duration LISTENER_WAIT_MAX = Duration.ofMillis(100);
 
     private final XaSession session;
-    private final UnenlistedWork outside;
 
     XaWork(Handfast client) {
         super(client);
         session = client.xaSession();
-        outside = new UnenlistedWork(client);
     }
 
     XAResource resource() {
@@ -34,19 +34,18 @@ final class XaWork extends Work {
         return session.hasLostBranch();
     }
 
-    @Override
-    boolean beginReceive(JmsConsumer consumer) {
-        if (!session.isInBranch()) {
-            return outside.beginReceive(consumer);
-        }
-        outside.acknowledgeDeferred(consumer);
-        return true;
-    }
-
+    /**
+     * A pool also lends an XA session to a program that has asked for a transacted one, and does not pass that mode on.
+     * So outside of a branch, only a temporary queue, whose messages may be lost anyway, acknowledges automatically.
+     */
     @Override
     Delivery receive(Source source, Duration wait, Stop stop) throws JMSException {
         if (!session.isInBranch()) {
-            return outside.receive(source, wait, stop);
+            if (Destinations.isTemporary(source.queue())) {
+                return super.receive(source, wait, stop);
+            }
+            throw new IllegalStateException("this XA session is in no branch, so no rollback could return a message; "
+                    + "receive in a JTA transaction, or through a HandfastConnectionFactory without an XA pool");
         }
         boolean isInListener = Dispatcher.current() != null;
         Duration limited = isInListener && wait.compareTo(LISTENER_WAIT_MAX) > 0 ? LISTENER_WAIT_MAX : wait;
@@ -56,80 +55,41 @@ final class XaWork extends Work {
 
     @Override
     void refuse(Delivery delivery, JMSException cause) throws JMSException {
-        if (session.isInBranch()) {
+        super.refuse(delivery, cause);
+        failBranch(cause);
+    }
+
+    @Override
+    void failBranch(JMSException cause) throws JMSException {
+        if (session.isInBranch() && !session.hasLostBranch()) {
             Errors.runChecked(() -> session.setRollbackOnly(cause));
-        } else {
-            outside.refuse(delivery, cause);
         }
     }
 
     @Override
-    void acknowledge(Delivery delivery) throws JMSException {
-        outside.acknowledge(delivery);
-    }
-
-    @Override
-    void acknowledgeDeferred(JmsConsumer consumer) {
-        outside.acknowledgeDeferred(consumer);
-    }
-
-    @Override
-    void enterListener(Delivery delivery) {
+    void enterListener() {
         session.bindThread();
-        if (delivery.own() != null) {
-            outside.enterListener(delivery);
-        }
     }
 
     @Override
     void leaveListener(Delivery delivery, Errors.Action giveBack) throws JMSException {
         session.unbindThread();
-        if (delivery.own() != null) {
-            outside.leaveListener(delivery, giveBack);
-        }
-    }
-
-    @Override
-    void commit() throws JMSException {
-        outside.commit();
-    }
-
-    @Override
-    void rollback(String reason) throws JMSException {
-        outside.rollback(reason);
-    }
-
-    void acknowledgeReceived() throws JMSException {
-        if (!session.isInBranch()) {
-            outside.acknowledgeReceived();
-        }
-    }
-
-    /** Returns whether a message comes again. */
-    boolean recover() throws JMSException {
-        return !session.isInBranch() && outside.recover();
+        super.leaveListener(delivery, giveBack);
     }
 
     @Override
     boolean sendsInTransaction() {
-        return session.isInBranch() || outside.sendsInTransaction();
+        return session.isInBranch();
     }
 
     @Override
-    String send(String queue, handfast.Message message, boolean timed) throws JMSException {
-        if (!session.isInBranch()) {
-            return outside.send(queue, message, timed);
-        }
-        return Errors.checked(() -> session.send(queue, message));
-    }
-
-    void returnToPool() {
-        outside.close();
+    String send(String queue, handfast.Message message, SendOptions options, boolean timed) throws JMSException {
+        return session.isInBranch() ? Errors.checked(() -> session.send(queue, message, options))
+                : super.send(queue, message, options, timed);
     }
 
     @Override
     void close() {
-        outside.close();
         session.close();
     }
 }

@@ -197,13 +197,15 @@ class MappingTest extends ServerFixture {
             tx.commit();
         }
         Message dead = next(letters);
-        assertEquals(queue.getQueueName(), dead.getStringProperty("JMS_Handfast_OriginalQueue"));
+        for (String origin : List.of("JMS_Handfast_OriginalQueue", "_AMQ_ORIG_QUEUE", "_AMQ_ORIG_ADDRESS")) {
+            assertEquals(queue.getQueueName(), dead.getStringProperty(origin));
+        }
         assertEquals("Rejected", dead.getStringProperty("JMS_Handfast_DeadLetterReason"));
         assertEquals("no such item", dead.getStringProperty("JMS_Handfast_DeadLetterError"));
         assertTrue(dead.getLongProperty("JMS_Handfast_DeadLetterTime") > 0);
 
         session.createProducer(queue).send(dead);
-        assertEquals(Set.of("handfast-body", "handfast-jms"),
+        assertEquals(Set.of("handfast-body", "handfast-jms", "_AMQ_ORIG_QUEUE", "_AMQ_ORIG_ADDRESS"),
                 client.receive(queue.getQueueName(), PATIENCE).headers().keySet());
     }
 }

@@ -16,12 +16,11 @@ import jakarta.jms.Topic;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
-import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
-import java.util.logging.Logger;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Subscriptions to the topic of a remote, whose version a client cannot know. */
@@ -61,21 +60,21 @@ class RemoteTopicTest {
     }
 
     @Test
-    void aFirstSubscriptionWaitsSomeSecondsForTheRemote(@TempDir Path directory) throws Exception {
+    @EnabledIfEnvironmentVariable(named = "HANDFAST_NIGHTLY", matches = ".+")
+    void aFirstSubscriptionNeedsTheAnswerOfTheRemote(@TempDir Path directory) throws Exception {
         try (TestServer hq = new TestServer(directory); TestServer server = new TestServer(directory);
                 JMSContext context = new HandfastConnectionFactory(server.url()).createContext()) {
             hq.client().createTopic("prices");
             server.run("remote", "add", "hq", hq.url());
             Topic prices = context.createTopic("prices@hq");
-            Deadline patience = Deadline.in(5_000);
             context.createSharedDurableConsumer(prices, "reached");
-            assertTrue(hq.client().subscriptions("prices").size() == 1 || patience.hasPassed());
+            assertEquals(1, hq.client().subscriptions("prices").size());
 
             server.run("remote", "pause", "hq");
-            patience = Deadline.in(5_000);
-            context.createSharedDurableConsumer(prices, "unreached");
-            assertTrue(patience.hasPassed());
+            assertThrows(JMSRuntimeException.class, () -> context.createSharedDurableConsumer(prices, "unreached"));
+            assertEquals(1, server.client().subscriptions("prices@hq").size());
             server.run("remote", "resume", "hq");
+            context.createSharedDurableConsumer(prices, "unreached");
             ServerFixture.await(() -> hq.client().subscriptions("prices").size() == 2);
         }
     }
@@ -108,6 +107,7 @@ class RemoteTopicTest {
     }
 
     @Test
+    @EnabledIfEnvironmentVariable(named = "HANDFAST_NIGHTLY", matches = ".+")
     void aChangeToATopicThatTheRemoteLacksKeepsTheSubscription(@TempDir Path directory) throws Exception {
         try (TestServer hq = new TestServer(directory); TestServer server = new TestServer(directory);
                 JMSContext context = new HandfastConnectionFactory(server.url()).createContext()) {
@@ -205,6 +205,7 @@ class RemoteTopicTest {
     }
 
     @Test
+    @EnabledIfEnvironmentVariable(named = "HANDFAST_NIGHTLY", matches = ".+")
     void consumersLearnThatTheTopicIsGoneAndResumeWithANewOne(@TempDir Path directory) throws Exception {
         try (TestServer hq = new TestServer(directory); TestServer server = new TestServer(directory);
                 JMSContext context = new HandfastConnectionFactory(server.url()).createContext()) {
@@ -238,10 +239,7 @@ class RemoteTopicTest {
     }
 
     @Test
-    void aConsumerWarnsOfARecreatedTopicAndSubscribesAtOnce(@TempDir Path directory) throws Exception {
-        List<String> warnings = new CopyOnWriteArrayList<>();
-        Logger log = Logger.getLogger("handfast.jms");
-        log.setFilter(record -> warnings.add(record.getMessage()));
+    void aConsumerReportsARecreatedTopicOnceAndSubscribesAtOnce(@TempDir Path directory) throws Exception {
         try (TestServer hq = new TestServer(directory); TestServer server = new TestServer(directory);
                 JMSContext context = new HandfastConnectionFactory(server.url()).createContext()) {
             hq.client().createTopic("prices");
@@ -254,12 +252,12 @@ class RemoteTopicTest {
 
             hq.client().deleteQueue("prices");
             hq.client().createTopic("prices");
-            assertTrue(Child.within(20_000, () -> !fails(consumer) && !hq.client().subscriptions("prices").isEmpty()));
+            String error = assertThrows(JMSRuntimeException.class, () -> consumer.receive(20_000)).getMessage();
+            assertTrue(error.contains("may have been missed"), error);
+            assertTrue(Child.within(20_000,
+                    () -> consumer.receive(100) == null && !hq.client().subscriptions("prices").isEmpty()));
             publish(hq, "new", "emea");
             assertEquals("new", consumer.receiveBody(String.class, ServerFixture.WAIT));
-            assertEquals(1, warnings.stream().filter(text -> text.contains("may have been missed")).count());
-        } finally {
-            log.setFilter(null);
         }
     }
 
@@ -267,8 +265,8 @@ class RemoteTopicTest {
         try {
             assertNull(consumer.receive(100));
             return false;
-        } catch (InvalidDestinationRuntimeException error) {
-            return true;
+        } catch (JMSRuntimeException error) {
+            return error instanceof InvalidDestinationRuntimeException;
         }
     }
 

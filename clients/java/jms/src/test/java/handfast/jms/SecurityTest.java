@@ -296,7 +296,7 @@ class SecurityTest {
                 hq.client().createTopic("prices");
                 ServerFixture.await(() -> new RemoteRequest("prices@hq", queue).nextEnd(owner) != null);
                 try (JMSConsumer consumer = other.createSharedDurableConsumer(prices, "s")) {
-                    assertThrows(InvalidDestinationRuntimeException.class, consumer::receiveNoWait);
+                    assertRefused("may have been missed", consumer::receiveNoWait);
                     assertRefused("only shop can", consumer::receiveNoWait);
                     owner.subscribe("prices@hq", queue);
                     ServerFixture.await(() -> !hq.client().subscriptions("prices").isEmpty());
@@ -383,6 +383,7 @@ class SecurityTest {
                 assertThrows(InvalidDestinationRuntimeException.class, durable::receiveNoWait);
                 // The failed consumer is still open, and must not block the new one for ever.
                 JMSConsumer reopened = shop.createSharedDurableConsumer(prices, "s");
+                assertRefused("may have missed", reopened::receiveNoWait);
                 shop.createProducer().send(prices, "after");
                 assertThrows(InvalidDestinationRuntimeException.class, durable::receiveNoWait);
                 for (JMSConsumer consumer : List.of(unnamed, shared, reopened)) {

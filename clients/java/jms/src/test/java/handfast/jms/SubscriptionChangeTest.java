@@ -275,10 +275,11 @@ class SubscriptionChangeTest extends ServerFixture {
         sendBacklog();
         client.deleteQueue(name);
         client.createTopic(name);
-        open(ALL);
+        MessageConsumer consumer = session.createSharedDurableConsumer(topic, name, ALL);
+        assertTrue(assertThrows(JMSException.class, consumer::receiveNoWait).getMessage().contains("missed"));
+        assertDelivery("due", 1, consumer.receive(WAIT));
         send(topic, "new");
-        await(() -> client.queue(own).messages() == 2);
-        assertEquals(List.of("due", "new"), texts(new HandfastQueue(own)));
+        assertDelivery("new", 1, consumer.receive(WAIT));
         assertEquals(1, client.queue(own).scheduled());
         assertEquals(List.of(List.of("selector~=" + ALL)), client.subscriptions(name).get(0).filters());
     }

@@ -163,6 +163,20 @@ class TopicTest extends ServerFixture {
     }
 
     @Test
+    void aBacklogThatLacksTheOrderOfItsTopicHasOneConsumer() throws JMSException {
+        Topic topic = newTopic();
+        String name = topic.getTopicName();
+        session.createSharedDurableConsumer(topic, name).close();
+        send(topic, "a");
+        await(() -> client.queue(name + "." + name).messages() == 1);
+        client.setQueue(name, Map.of("order", "strict"));
+        MessageConsumer first = session.createSharedDurableConsumer(topic, name);
+        assertThrows(IllegalStateException.class, () -> session.createSharedDurableConsumer(topic, name));
+        assertDelivery("a", 1, first.receive(WAIT));
+        session.createSharedDurableConsumer(topic, name);
+    }
+
+    @Test
     void aTopicThatIsNamedAsAQueueDropsNoMessage() throws JMSException {
         Topic topic = newTopic();
         MessageProducer producer = session.createProducer(session.createQueue(topic.getTopicName()));

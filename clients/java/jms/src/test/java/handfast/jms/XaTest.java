@@ -3,14 +3,13 @@ package handfast.jms;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertInstanceOf;
-import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import jakarta.jms.IllegalStateRuntimeException;
-import jakarta.jms.JMSConsumer;
 import jakarta.jms.JMSException;
 import jakarta.jms.JMSProducer;
+import jakarta.jms.JMSRuntimeException;
 import jakarta.jms.Message;
 import jakarta.jms.Queue;
 import jakarta.jms.TransactionInProgressException;
@@ -30,7 +29,6 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
-import java.util.concurrent.atomic.AtomicInteger;
 import java.util.stream.IntStream;
 import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
@@ -147,12 +145,26 @@ class XaTest extends ServerFixture {
     }
 
     @Test
-    void outsideOfABranchEachCallCommitsAlone() throws Exception {
+    void outsideOfABranchASendCommitsAloneAndOnlyATemporaryQueueDelivers() throws Exception {
         try (XAJMSContext context = factory.createXAContext()) {
-            context.createProducer().send(queue, "a");
-            assertEquals("a", context.createConsumer(queue).receiveBody(String.class, WAIT));
-            assertEquals(0, count(queue));
+            Queue replies = context.createTemporaryQueue();
+            context.createProducer().send(queue, "a").send(replies, "b");
+            assertThrows(IllegalStateRuntimeException.class, context.createConsumer(queue)::receiveNoWait);
+            assertEquals("b", context.createConsumer(replies).receiveBody(String.class, WAIT));
+            assertEquals(List.of(1L, 0L), List.of(count(queue), count(replies)));
             assertThrows(TransactionInProgressRuntimeException.class, context::rollback);
+        }
+    }
+
+    @Test
+    void aRefusedSendRollsBackItsBranch() throws Exception {
+        for (Queue refusing : List.of(newQueue(Map.of("closed", "sends")), new HandfastQueue("missing"))) {
+            try (XAJMSContext context = factory.createXAContext()) {
+                Xid xid = start(context.getXAResource());
+                assertThrows(JMSRuntimeException.class, () -> context.createProducer().send(refusing, "never"));
+                assertEquals(XAException.XA_RBROLLBACK, assertThrows(XAException.class,
+                        () -> context.getXAResource().end(xid, XAResource.TMSUCCESS)).errorCode);
+            }
         }
     }
 
@@ -230,8 +242,10 @@ class XaTest extends ServerFixture {
     void aWaitingListenerReceivesInTheBranchThatStarts() throws Exception {
         BlockingQueue<Message> heard = new LinkedBlockingQueue<>();
         try (XAJMSContext context = factory.createXAContext()) {
+            CompletableFuture<JMSException> refusal = new CompletableFuture<>();
+            context.setExceptionListener(refusal::complete);
             context.createConsumer(queue).setMessageListener(heard::add);
-            awaitWaitingReceive();
+            assertTrue(refusal.get().getMessage().contains("no branch"));
             Xid xid = start(context.getXAResource());
             send(queue, "order");
             assertDelivery("order", 1, heard.take());
@@ -243,7 +257,7 @@ class XaTest extends ServerFixture {
     }
 
     @Test
-    void aBranchCommitsWhileItsListenerWaitsWhichThenGoesOnOutside() throws Exception {
+    void aBranchCommitsWhileItsListenerWaits() throws Exception {
         Queue shipments = newQueue(Map.of());
         BlockingQueue<Message> heard = new LinkedBlockingQueue<>();
         send(queue, "first");
@@ -259,10 +273,8 @@ class XaTest extends ServerFixture {
             context.getXAResource().end(xid, XAResource.TMSUCCESS);
             assertEquals(0, count(shipments));
             context.getXAResource().commit(xid, true);
-            send(queue, "second");
-            heard.take();
         }
-        assertEquals(List.of("first", "beside the listener", "second"), texts(shipments));
+        assertEquals(List.of("first", "beside the listener"), texts(shipments));
         assertEquals(0, count(queue));
     }
 
@@ -354,18 +366,6 @@ class XaTest extends ServerFixture {
     }
 
     @Test
-    void aListenerOutsideOfABranchDoesNotSendInOneThatStarts() throws Exception {
-        try (XAJMSContext context = factory.createXAContext()) {
-            SlowListener listener = new SlowListener(context);
-            Xid xid = start(context.getXAResource());
-            listener.mayGoOn.complete(null);
-            listener.sent.get();
-            context.getXAResource().rollback(xid);
-            assertEquals(List.of("order"), texts(listener.shipments));
-        }
-    }
-
-    @Test
     void aListenerEndsItsOwnBranchAndStartsTheNext() throws Exception {
         Queue shipments = newQueue(Map.of());
         send(queue, "order");
@@ -384,92 +384,5 @@ class XaTest extends ServerFixture {
             resource.rollback(call.get());
         }
         assertEquals(List.of(List.of(), List.of("committed")), List.of(texts(queue), texts(shipments)));
-    }
-
-    @Test
-    void aListenerThatCommitsOutsideOfABranchCanThenRollBackItsSends() throws Exception {
-        Queue shipments = newQueue(Map.of());
-        send(queue, "first", "second");
-        AtomicInteger calls = new AtomicInteger();
-        try (XAJMSContext context = factory.createXAContext()) {
-            context.createConsumer(queue).setMessageListener(message -> {
-                context.createProducer().send(shipments, message);
-                assertThrows(TransactionInProgressRuntimeException.class,
-                        calls.incrementAndGet() == 2 ? context::rollback : context::commit);
-            });
-            await(() -> count(queue) == 0);
-        }
-        assertEquals(List.of("first", "second"), texts(shipments));
-    }
-
-    /** Spring's containers ignore these refusals, and poll with a commit. */
-    @Test
-    void aContainerThatTakesTheSessionForTransactedGetsARolledBackMessageAgain() throws Exception {
-        try (XAJMSContext context = factory.createXAContext()) {
-            JMSConsumer consumer = context.createConsumer(queue);
-            assertNull(consumer.receiveNoWait());
-            assertThrows(TransactionInProgressRuntimeException.class, context::commit);
-            send(queue, "a", "b", "c");
-            assertDelivery("a", 1, consumer.receive(WAIT));
-            assertThrows(TransactionInProgressRuntimeException.class, context::rollback);
-            assertDelivery("a", 2, consumer.receive(WAIT));
-            assertThrows(TransactionInProgressRuntimeException.class, context::commit);
-            assertEquals(2, count(queue));
-            assertDelivery("b", 1, consumer.receive(WAIT));
-            assertDelivery("c", 1, consumer.receive(WAIT));
-        }
-        assertEquals(0, count(queue));
-    }
-
-    @Test
-    void aProgramThatAcknowledgesOutsideOfABranchCanThenRecover() throws Exception {
-        Queue shipments = newQueue(Map.of());
-        send(queue, "a", "b");
-        try (XAJMSContext context = factory.createXAContext()) {
-            JMSConsumer consumer = context.createConsumer(queue);
-            consumer.receive(WAIT).acknowledge();
-            assertDelivery("b", 1, consumer.receive(WAIT));
-            context.createProducer().send(shipments, "at once");
-            assertEquals(1, count(shipments));
-            context.recover();
-            Message again = consumer.receive(WAIT);
-            assertDelivery("b", 2, again);
-            again.acknowledge();
-            assertEquals(0, count(queue));
-            assertThrows(IllegalStateRuntimeException.class, context::recover);
-        }
-    }
-
-    @Test
-    void aListenerThatRecoversOutsideOfABranchGetsItsMessageAgain() throws Exception {
-        send(queue, "order");
-        AtomicInteger calls = new AtomicInteger();
-        AtomicInteger recovered = new AtomicInteger();
-        try (XAJMSContext context = factory.createXAContext()) {
-            context.createConsumer(queue).setMessageListener(message -> {
-                if (calls.incrementAndGet() == 1) {
-                    context.recover();
-                    recovered.incrementAndGet();
-                }
-            });
-            await(() -> count(queue) == 0);
-        }
-        assertEquals(List.of(2, 1), List.of(calls.get(), recovered.get()));
-    }
-
-    @Test
-    void aListenerThatRollsBackOutsideOfABranchGetsItsMessageAgain() throws Exception {
-        BlockingQueue<Message> heard = new LinkedBlockingQueue<>();
-        send(queue, "order", "next");
-        try (XAJMSContext context = factory.createXAContext()) {
-            context.createConsumer(queue).setMessageListener(message -> {
-                heard.add(message);
-                if (!Errors.unchecked(message::getJMSRedelivered)) {
-                    assertThrows(TransactionInProgressRuntimeException.class, context::rollback);
-                }
-            });
-            assertDelivery("order", 1, heard.take());
-            assertDelivery("order", 2, heard.take());
-        }
     }
 }

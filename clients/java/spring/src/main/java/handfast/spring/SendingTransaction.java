@@ -4,6 +4,7 @@ import handfast.Handfast;
 import handfast.HandfastException;
 import handfast.Message;
 import handfast.Outcome;
+import handfast.SendOptions;
 import handfast.jms.OuterTransaction;
 import java.sql.Connection;
 import java.util.ArrayList;
@@ -25,7 +26,7 @@ final class SendingTransaction implements OuterTransaction, TransactionSynchroni
 
     private record Prepared(Handfast client, String transactionId) { }
 
-    private record Kept(Handfast client, String queue, Message message) { }
+    private record Kept(Handfast client, String queue, Message message, SendOptions options) { }
 
     private final String resource;
     private final DataSource dataSource;
@@ -45,17 +46,17 @@ final class SendingTransaction implements OuterTransaction, TransactionSynchroni
     }
 
     @Override
-    public void send(Handfast client, String queue, Message message) {
+    public void send(Handfast client, String queue, Message message, SendOptions options) {
         // A JPA provider runs its own callbacks after the commit, and before Spring's.
         hasEnded = hasEnded || !DatabaseTransaction.isOpen(entityManager);
         if (hasEnded) {
             awaitOutcomes();
-            client.send(queue, message);
+            client.send(queue, message, options);
         } else if (isReadOnly) {
-            kept.add(new Kept(client, queue, message));
+            kept.add(new Kept(client, queue, message, options));
         } else {
             prepared.add(client.within(resource, new JdbcTemplate(dataSource)::execute, tx -> {
-                tx.send(queue, message);
+                tx.send(queue, message, options);
                 return new Prepared(client, tx.id());
             }));
         }
@@ -82,7 +83,7 @@ final class SendingTransaction implements OuterTransaction, TransactionSynchroni
         awaitOutcomes();
         kept.stream().map(Kept::client).distinct().forEach(client -> client.transaction(tx -> {
             kept.stream().filter(each -> each.client() == client)
-                .forEach(each -> tx.sendWithCommit(each.queue(), each.message()));
+                .forEach(each -> tx.send(each.queue(), each.message(), each.options()));
             return null;
         }));
     }
