@@ -155,7 +155,8 @@ def _mysql_or_mariadb(install: list[str], server: list[str], database: Database)
         (path / "init.sql").write_text(
             # MySQL 8.0.30 runs this file with utf8mb3, whatever the server's character set is.
             "SET collation_server = @@global.collation_server;\n"
-            "CREATE DATABASE IF NOT EXISTS shop;\nCREATE USER IF NOT EXISTS app@'%';\nGRANT ALL ON *.* TO app@'%';\n",
+            "CREATE DATABASE IF NOT EXISTS shop;\nCREATE USER IF NOT EXISTS app@'%';\n"
+            "GRANT ALL ON *.* TO app@'%' WITH GRANT OPTION;\n",
             "utf-8",
         )
         port = free_port()

@@ -147,15 +147,17 @@ class Database:
             CREATE_BOOKING,
         )
 
-    def bodies(self) -> list[str]:
+    def select(self, query: str) -> list[Any]:
         with closing(self.connect()) as db:
             cursor = db.cursor()
-            cursor.execute("select body from booking order by body")
-            return [row[0] for row in cursor.fetchall()]
+            cursor.execute(f"select {query}")
+            return list(cursor.fetchall())
+
+    def bodies(self) -> list[str]:
+        return [body for (body,) in self.select("body from booking order by body")]
 
     def has_no_prepared_transaction(self) -> bool:
-        with closing(self.connect()) as db:
-            return not db.execute("select from pg_prepared_xacts where database = current_database()").rowcount
+        return not self.select("from pg_prepared_xacts where database = current_database()")
 
     def has(self, bodies: list[str]) -> bool:
         """Whether the table has these rows. Those of a prepared transaction come a moment after its outcome."""

@@ -1,6 +1,8 @@
+from contextlib import closing
+
 import pytest
 from driver import Handle, fails
-from stored import Database
+from stored import Database, Queue
 from work import INSERT, KINDS, Connection, Queues, on
 
 # MySQL itself refuses to end an XA transaction in this way.
@@ -79,3 +81,51 @@ def test_a_rollback_of_the_application_is_refused_or_dead_letters_the_message(
     with fails("rolled-back", retryable=False):
         tx.commit()
     assert (orders.texts(), dead.texts(), database.bodies()) == ([], ["order"], [])
+
+
+def assert_atomic(tx: Handle, orders: Queue, database: Database, rows: list[str]) -> None:
+    """Commits a transaction that has received an order from `orders`, and has sent "next" to it."""
+    if tx.start("commit").error():
+        assert database.bodies() == []
+        assert "next" not in orders.texts()
+    else:
+        assert (database.has(rows), orders.texts()) == (True, ["next"])
+
+
+@pytest.mark.guarded
+@on(*KINDS)
+@pytest.mark.parametrize("by", ["statement", pytest.param("method", marks=pytest.mark.needs("shared-connections"))])
+def test_careless_commits_in_a_loop_store_all_or_nothing(
+    hf: Handle, queue: Queue, database: Database, db: Connection, by: str
+) -> None:
+    queue.put("order")
+    tx, rows = hf.begin(), ["1", "2", "3"]
+    tx.receive(queue)
+    tx.send(queue, "next")
+    db.join(tx)
+    for row in rows:
+        db.start_execute(tx, INSERT, value=row).error()
+        commit = db.start_execute(tx, "COMMIT") if by == "statement" else db.handle.start("end_connection", by="commit")
+        commit.error()
+    assert_atomic(tx, queue, database, rows)
+
+
+@pytest.mark.guarded
+@on("mariadb")
+def test_careless_writes_after_a_deadlock_are_not_stored(
+    hf: Handle, queue: Queue, database: Database, db: Connection
+) -> None:
+    database.run("alter table booking add primary key (body)")
+    queue.put("order")
+    tx = hf.begin()
+    db.book(tx, tx.receive_text(queue))
+    with closing(database.connect()) as rival:
+        # InnoDB rolls back the transaction that has changed fewer rows.
+        rival.cursor().execute("insert into booking select seq from seq_1_to_20")
+        waiting = db.start_execute(tx, INSERT, value="1")
+        rival.cursor().execute("insert into booking values ('order')")
+        with fails("database", text="Deadlock"):
+            waiting.result()
+    db.start_execute(tx, INSERT, value="later").error()
+    assert tx.start("commit").error()
+    assert database.bodies() == []

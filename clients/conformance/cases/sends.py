@@ -57,7 +57,7 @@ def test_a_send_waits_for_capacity(hf: Handle, queues: Queues) -> None:
     for sender, body in [(hf, LARGE), (tx, "last")]:
         for wait_ms in (0, 20):
             with fails("refused", retryable=True):
-                sender.send(queue, "never", wait_ms=wait_ms)
+                (hf if sender is hf else hf.begin()).send(queue, "never", wait_ms=wait_ms)
         sending = sender.start_send(queue, body, wait_ms=PATIENCE_MS)
         assert queue.show()["full"]
         assert not sending.answer.done()

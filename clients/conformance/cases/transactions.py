@@ -39,14 +39,16 @@ def test_a_rollback_counts_as_its_blame_says(hf: Handle, queues: Queues) -> None
     assert letter["abandoned"] == 1
 
 
-def test_a_refused_send_leaves_the_transaction_usable(hf: Handle, queue: Queue) -> None:
+@pytest.mark.guarded
+def test_careless_catching_of_a_refused_send_commits_nothing(hf: Handle, queue: Queue) -> None:
+    queue.put("order")
     tx = hf.begin()
-    assert tx.poll(queue, wait_ms=10) == []
+    tx.send(queue, tx.receive_text(queue) + " again")
     with fails("refused"):
         tx.send("no-such-queue", "never")
-    tx.send(queue, "kept")
-    tx.commit()
-    assert queue.texts() == ["kept"]
+    with fails("rolled-back"):
+        tx.commit()
+    assert queue.texts() == ["order"]
 
 
 def test_a_failed_receive_prevents_the_commit(hf: Handle, queue: Queue) -> None:

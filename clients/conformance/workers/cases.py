@@ -45,7 +45,7 @@ def results(
             check(cell, language, job)
             return
         is_shared = cell.row.setup.own != "server"
-        own = contextlib.nullcontext(shared_site) if is_shared else new_site(postgres, path, command)
+        own = contextlib.nullcontext(sites[cell.database]) if is_shared else new_site(postgres, path, command)
         with own as site, site.program(command) as program:
             job = Job(site, program, cell.row.setup, cell.mode)
             job.put("first")
@@ -53,12 +53,13 @@ def results(
             check(cell, language, job)
 
     with new_site(postgres, path, command) as shared_site, contextlib.ExitStack() as stack:
+        sites = {"postgres": shared_site}
+        for kind in {cell.database for cell in cells} - set(sites):
+            new = new_sqlite(path) if kind == "sqlite" else new_mariadb(request.getfixturevalue("mariadb"))
+            sites[kind] = shared_site.with_database(new)
         sharing = [cell for cell in cells if cell.row.setup.own == "queue"]
         for kind in {cell.database for cell in sharing}:
-            site = shared_site
-            if kind != "postgres":
-                new = new_sqlite(path) if kind == "sqlite" else new_mariadb(request.getfixturevalue("mariadb"))
-                site = site.with_database(new)
+            site = sites[kind]
             shared = stack.enter_context(site.program(command))
             jobs |= {cell: Job(site, shared, cell.row.setup, cell.mode) for cell in sharing if cell.database == kind}
             shared.start()

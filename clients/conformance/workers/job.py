@@ -42,7 +42,7 @@ class Site(NamedTuple):
         return contextlib.closing(Program(command, path, {"HANDFAST_SERVER": self.coordinator.url, **database}))
 
     def with_database(self, database: Database) -> Site:
-        self.coordinator.add(database.name, "--database", database.url())
+        self.coordinator.add(database.name, "--database", database.url().replace("//app@", "//server@"))
         return self._replace(database=database)
 
 
@@ -51,9 +51,12 @@ def _schema(kind: str) -> str:
 
 
 def new_mariadb(port: int) -> Database:
+    """The user `server` sees only this database."""
     database = Database("shop-mariadb", "mariadb", port, f"shop_{uuid.uuid4().hex}")
     with pymysql.connect(host="127.0.0.1", port=port, user="app") as db:
         db.cursor().execute(f"create database {database.address}")
+        db.cursor().execute("create user if not exists server")
+        db.cursor().execute(f"grant all on {database.address}.* to server")
     database.run(*_schema("mariadb").split(";")[:-1])
     return database
 
@@ -87,7 +90,7 @@ class Job:
 
     def __init__(self, site: Site, program: Program, setup: Setup, mode: str) -> None:
         self.server, self.database, self.coordinator, self.postgres = site
-        self.program, self.setup = program, setup
+        self.program, self.setup, self.mode = program, setup, mode
         self.dead, self.sent = Queue(self.server), Queue(self.server)
         limits = {"max_attempts": setup.failures, "max_abandoned": setup.failures, "max_active": setup.max_active}
         self.queue = Queue(self.server, dead_letter=self.dead, order=setup.order, max_rate=setup.max_rate, **limits)
@@ -165,8 +168,10 @@ class Job:
         [message] = self.dead.messages()
         return dict(json.loads(self.server.run("dead-letter", "show", message["id"], "--output", "json")))
 
+    def rows(self) -> list[str]:
+        return [body for body in self.database.bodies() if body.startswith(self.body(""))]
+
     def assert_committed(self, *names: str, left: int = 0) -> None:
         """Waits until only `left` messages are in the queue, and compares the rows and sends of `work`."""
         eventually(lambda: self.queue.show()["messages"] == left)
-        rows = [body for body in self.database.bodies() if body.startswith(self.body(""))]
-        assert rows == self.sent.texts() == [self.body(name) for name in names]
+        assert self.rows() == self.sent.texts() == [self.body(name) for name in names]

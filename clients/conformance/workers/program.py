@@ -31,6 +31,9 @@ class Call:
     def ask(self, command: str) -> str:
         """Returns the answer, which is empty if the handler has ended."""
         self.tell(command)
+        return self.answer()
+
+    def answer(self) -> str:
         with contextlib.suppress(ConnectionError):
             return self._answers.readline().strip()
         return ""

@@ -19,7 +19,7 @@ class Setup(NamedTuple):
 
     modes: tuple[str, ...] = ("join", "within")
     databases: tuple[str, ...] = ("postgres",)
-    """Another one is only for rows that share a process."""
+    """Another one is only for rows that share a server."""
     own: Literal["queue", "process", "server"] = "queue"
     """What the row shares with no other. A server comes with a process and a database."""
     concurrency: int = 1

@@ -4,9 +4,10 @@ The keywords of a row are its intended differences: `language="reason"` leaves t
 `language=Differs("reason", outage, modes=("within",))` expects another result. A list holds several of the latter.
 """
 
+from features import is_guarded
 from private_servers import IS_NIGHTLY
 
-from . import checks, errors, groups
+from . import careless, checks, errors, groups
 from .errors import abandoned, attempt, outage, postponed, rejected
 from .groups import orders_sends, splits
 from .job import IDLE
@@ -44,6 +45,8 @@ OWN = JOINED._replace(own="process")
 ALL = Setup(databases=DATABASES)
 SERVERS = Setup(databases=("postgres", "mariadb"))
 MARIADB, SQLITE = Setup(databases=("mariadb",)), Setup(databases=("sqlite",))
+FROZEN = SERVERS._replace(own="process", timeout=3)
+FROZEN_IN_QUERY = SERVERS.databases if IS_NIGHTLY else ("postgres",)
 
 VIOLATION = "insert into booking values ('bad')"
 NO_COLUMN = "insert into stock (price) values (1)"
@@ -54,6 +57,7 @@ UNDONE = "sql savepoint step", f"try-sql {NO_COLUMN}", "sql rollback to savepoin
 DOTNET_CAUGHT = Differs("ADO.NET shows an error only to the statement's caller", abandoned)
 UNSEEN = Differs("the worker does not see the statements of its handler, only the error that it returns", abandoned)
 RUST_CAUGHT = UNSEEN._replace(modes=("within",))
+OWN_DRIVERS = Differs("the client's own drivers connect as the server's user", modes=("join",))
 NO_SAVEPOINTS = Differs("the client's own drivers refuse them", modes=("join",))
 
 # A row without a setup runs only at PostgreSQL.
@@ -190,6 +194,30 @@ LIFECYCLE = [
     Row("hook",                   checks.calls_hook,      Setup(failures=3)),
 ]
 
+CARELESS = [
+    Row("careless frozen",        careless.freezes(is_in_statement=False), FROZEN),
+    Row("careless frozen query",  careless.freezes(is_in_statement=True), FROZEN._replace(databases=FROZEN_IN_QUERY)),
+    Row("careless timeout",       careless.writes_after_timeout, ALL._replace(timeout=3),
+        rust=DROPPED),
+    Row("careless conflicts",     careless.outlasts_conflicts, MARIADB._replace(own="process", until_empty=True),
+        spring="a container runs as long as its application"),
+    Row("careless COMMIT",        careless.commits("try-sql commit"), ALL),
+    Row("careless commit method", careless.commits("try-db-commit"), ALL,
+        rust="a handler only borrows its connection", go="database/sql runs no statement after Commit"),
+    Row("careless deadlock",      careless.catches_deadlock("return"), MARIADB),
+    Row("careless deadlock and error", careless.catches_deadlock("fail no such customer"), MARIADB),
+    Row("careless task",          careless.writes_after_failure, ALL,
+        rust="a task cannot outlive the borrowed transaction",
+        python="a handler's own thread is invisible", spring="another thread has no transaction"),
+    Row("careless refused send",  careless.catches_refused_send, ALL),
+    Row("careless full queue",    careless.catches_full_queue),
+    Row("careless within",        careless.commits_beside, ALL._replace(modes=("none",)),
+        spring="NOT_SUPPORTED opts out"),
+    Row("careless MyISAM",        careless.writes_to_myisam, MARIADB._replace(failures=2),
+        rust=OWN_DRIVERS),
+    Row("careless checkpoint",    careless.leaves_checkpoints, SQLITE),
+]
+
 GROUPS = [
     Row("group timeout",          groups.survives_timeout,       STRICT._replace(timeout=15)),
     Row("group crash",            groups.survives_crash,         STRICT._replace(own="process")),
@@ -236,7 +264,9 @@ GROUPS = [
 
 for row in GROUPS:
     row.differences.update(dict.fromkeys(("go", "spring", "adapter", "rust-coordinator"), "the worker has no groups"))
-for row in [*LIFECYCLE, *GROUPS]:
+for row in CARELESS:
+    row.differences["adapter"] = "the application server owns the database's connection"
+for row in [*LIFECYCLE, *CARELESS, *GROUPS]:
     if "rust" in row.differences:
         row.differences.update(dict.fromkeys(("rust-sqlx", "rust-coordinator"), row.differences["rust"]))
 for row in ERRORS:
@@ -272,12 +302,14 @@ for difference, names in ADAPTER_DIFFERENCES:
             row.differences["adapter"] = difference
 
 # Rows run concurrently, and those that wait longest start first.
-ROWS = [*LIFECYCLE, *GROUPS, *ERRORS]
+ROWS = [*LIFECYCLE, *CARELESS, *GROUPS, *ERRORS]
 CELLS = [Cell(row, mode, database) for row in ROWS for database in row.setup.databases for mode in row.setup.modes]
 
 
 def applies_to(language: str, cell: Cell) -> bool:
     row, mode, database = cell
+    if row in CARELESS and not is_guarded(language):
+        return False
     if any(mode in gap.modes and database in gap.databases for gap in GAPS.get(language, [])):
         return False
     return mode in MODES[language] and row.check_for(language, mode, database) is not None

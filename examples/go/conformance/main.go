@@ -29,6 +29,8 @@ import (
 	_ "modernc.org/sqlite"
 )
 
+var client = must(handfast.NewClient(handfast.Config{}))
+
 // wrapped hides the text of its cause, as an ORM's error may.
 type wrapped struct{ cause error }
 
@@ -40,7 +42,7 @@ func main() {
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
-	worker := handfast.NewWorker(must(handfast.NewClient(handfast.Config{})))
+	worker := handfast.NewWorker(client)
 	worker.Around = announce
 	if grace := os.Getenv("WORKER_GRACE_MS"); grace != "" {
 		worker.Grace = milliseconds(grace)
@@ -137,6 +139,13 @@ func execute(ctx context.Context, tx *handfast.Tx, db handfast.Execer, line stri
 	case "send":
 		queue, body, _ := strings.Cut(argument, " ")
 		err = tx.Send(ctx, queue, handfast.Text(body))
+	case "try-send":
+		_, _ = execute(ctx, tx, db, "send "+argument)
+	case "within":
+		queue, body, _ := strings.Cut(argument, " ")
+		err = place(ctx, queue, body)
+	case "spawn":
+		go handle(context.WithoutCancel(ctx), tx, handfast.Received{Message: handfast.Text(argument)}, db)
 	case "call":
 		_, err = http.Head("http://127.0.0.1:" + argument)
 	case "cancelled":
@@ -153,6 +162,19 @@ func execute(ctx context.Context, tx *handfast.Tx, db handfast.Execer, line stri
 		log.Fatalf("unknown command %q", line)
 	}
 	return "ok", err
+}
+
+// place is the function of a web application.
+func place(ctx context.Context, queue, body string) error {
+	pool := open(os.Getenv("WORKER_DATABASE"))
+	defer pool.Close()
+	db := must(pool.Begin())
+	defer db.Rollback()
+	must(db.Exec("insert into booking values ('" + body + "')"))
+	if err := client.SendWithin(ctx, os.Getenv("WORKER_RESOURCE"), db, queue, handfast.Text(body)); err != nil {
+		return err
+	}
+	return db.Commit()
 }
 
 func isClosed(channel <-chan struct{}) string {
