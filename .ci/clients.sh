@@ -69,7 +69,7 @@ use_suite() {
 # conformance OPTION...: runs the conformance suite. After use_venv, its packages must be in that environment.
 conformance() {
     [ -d "$scratch/venv" ] || use_suite
-    PYTHONPATH=${suite:-} "$checkout/clients/conformance/run" --quiet --basetemp "$scratch/pytest" "$@"
+    PYTHONPATH=${suite:-} "$checkout/clients/conformance/run" --quiet "$@"
 }
 
 # start_conformance OPTION...: runs the suite in the background. finish_conformance waits for its result.

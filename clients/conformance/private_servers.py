@@ -309,8 +309,9 @@ class Handfast:
             time.sleep(0.01)
 
     def resources(self) -> list[dict[str, Any]]:
-        found: list[dict[str, Any]] = json.loads(self.run("resource", "list", "--output", "json"))
-        return found
+        if self._serving == self.program:
+            return list(json.loads(self.request("GET", "/v1/resources")))
+        return list(json.loads(self.run("resource", "list", "--output", "json")))
 
     def request(self, method: str, path: str, body: object = None) -> bytes:
         """Calls the HTTP API, which is much cheaper than a command. `body` is settings or a list of messages."""

@@ -4,7 +4,9 @@ import argparse
 import contextlib
 import os
 import shlex
+import shutil
 import sys
+import tempfile
 from collections import defaultdict
 from collections.abc import Iterator
 from pathlib import Path
@@ -22,6 +24,9 @@ NEEDED = {**FEATURES, **CAPABILITIES, HTTP: Row("The routes themselves", clients
 
 # The heading of the workers' table in the results.
 WORKER = "worker"
+
+# Linux's file system in memory. The cases kill processes, but not the host, so no file has to reach a disk.
+MEMORY, MEMORY_FREE_MIN = Path("/dev/shm"), 4 << 30
 
 
 class Suite:
@@ -133,6 +138,10 @@ def main() -> int:
         os.environ.pop(name, None)
     os.environ.update(ODBCINI=os.devnull, ODBCSYSINI=os.devnull)
     with contextlib.ExitStack() as stack:
+        if MEMORY.is_dir() and shutil.disk_usage(MEMORY).free >= MEMORY_FREE_MIN:
+            tempfile.tempdir = stack.enter_context(tempfile.TemporaryDirectory(dir=MEMORY))
+            # The databases run as another user.
+            os.chmod(tempfile.tempdir, 0o755)
         try:
             started = [stack.enter_context(Driver(command)) for command in arguments.driver]
             drivers = {client_of(driver): driver for driver in started}

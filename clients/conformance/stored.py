@@ -123,7 +123,7 @@ class Database:
                 db.setdecoding(kind, "utf-8", pyodbc.SQL_CHAR)
             return db
         if not self.is_mariadb:
-            return psycopg.connect(self.url(port))
+            return psycopg.connect(self.url(port), sslmode="disable", gssencmode="disable")
         # Preparing for TLS would take longer than everything else.
         place: dict[str, Any] = {"host": "127.0.0.1", "port": port or self.port, "ssl_disabled": True}
         flag = pymysql.constants.CLIENT.MULTI_STATEMENTS if self.kind == "mariadb-multi" else 0

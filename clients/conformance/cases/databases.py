@@ -115,12 +115,13 @@ def test_a_deferred_constraint_counts_an_attempt(hf: Handle, queue: Queue, datab
 @on("two-phase")
 def test_a_transaction_sees_the_rows_of_the_last_commit(hf: Handle, database: Database, db: Connection) -> None:
     """A commit returns at its decision, so the next join has to wait for phase two (P187)."""
-    for _ in range(50):
+    commits = 50 if IS_NIGHTLY else 15
+    for _ in range(commits):
         tx = hf.begin()
         db.join(tx)
         db.start_execute(tx, "insert into booking select count(*) from booking").result()
         tx.commit()
-    assert database.has(sorted(str(count) for count in range(50)))
+    assert database.has(sorted(str(count) for count in range(commits)))
 
 
 TIMEOUT = 3
@@ -336,7 +337,7 @@ def test_the_database_is_lost_at_each_step(
     Shop(queues, database, proxy.port).lose_each(hf, proxy, lost, from_start=IS_NIGHTLY)
 
 
-@on("postgres", "two-phase", nightly=("mariadb",))
+@on("postgres", nightly=("two-phase", "mariadb"))
 def test_a_join_at_a_copy_consumes_nothing_until_the_server_follows(
     driver: Driver, own_server: Handfast, database: Database
 ) -> None:

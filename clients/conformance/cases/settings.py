@@ -50,20 +50,11 @@ def test_the_key_comes_from_a_file_that_others_cannot_write(
     with Driver(driver.command, HANDFAST_KEY_FILE=str(file)) as shop:
         with fails("refused", "invalid", retryable=False, text=str(file)):
             shop.connect(url).send(granted, "never")
-        file.write_text(f"{key}\n")
+        # An editor on Windows adds a byte order mark.
+        file.write_bytes(f"\ufeff{key}\r\n".encode())
         file.chmod(0o666)
         with fails("refused", "invalid", retryable=False, text="chmod"):
             shop.connect(url).send(granted, "never")
         file.chmod(0o644)
         shop.connect(url).send(granted, "order")
-    assert granted.texts() == ["order"]
-
-
-def test_a_key_file_may_have_a_byte_order_mark(
-    driver: Driver, secure: SecureHandfast, gate: Proxy, key: str, granted: Queue, tmp_path: Path
-) -> None:
-    file = tmp_path / "key"
-    file.write_bytes(f"\ufeff{key}\r\n".encode())
-    with Driver(driver.command, HANDFAST_KEY_FILE=str(file)) as shop:
-        shop.connect(secure.pinned_url(gate.port)).send(granted, "order")
     assert granted.texts() == ["order"]

@@ -18,6 +18,7 @@ from stored import Database, Queue, eventually
 from work import Connection, Databases, Framework, Queues, at_each_request, on
 
 ALL = ("postgres", "mariadb", "sqlite", "virtuoso")
+NIGHTLY_WITH_TOKENS = pytest.mark.nightly, pytest.mark.needs("tokens")
 
 
 def first(kind: str) -> pytest.MarkDecorator:
@@ -458,7 +459,7 @@ def test_a_rollback_in_the_body_dead_letters_despite_an_unfinished_dependent(
 
 
 @on("sqlite")
-@pytest.mark.parametrize("prepare", ["succeeds", pytest.param("fails", marks=pytest.mark.needs("tokens"))])
+@pytest.mark.parametrize("prepare", ["succeeds", pytest.param("fails", marks=NIGHTLY_WITH_TOKENS)])
 def test_a_late_rejection_counts_where_a_write_lock_hides_the_rollback(
     hf: Handle, job: Job, db: Framework, prepare: str
 ) -> None:
@@ -940,7 +941,7 @@ def test_a_second_enlist_after_a_send_rolls_back(server: Handfast, job: Job, db:
     assert job.stored() == RETURNED
 
 
-@on("postgres", "mariadb", "sqlite")
+@on("postgres", "sqlite", nightly=("mariadb",))
 def test_work_at_a_copy_counts_nothing_until_the_server_follows(
     driver: Driver, own_server: Handfast, database: Database
 ) -> None:

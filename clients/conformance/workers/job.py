@@ -1,7 +1,6 @@
 """What a row works with: a server with its database, and the queues and stored results of one handler."""
 
 import contextlib
-import json
 import queue
 import socket
 import sqlite3
@@ -166,7 +165,7 @@ class Job:
         eventually(lambda: self.is_called() or self.dead.show()["messages"])
         assert not self.is_called(), "the message was delivered again"
         [message] = self.dead.messages()
-        return dict(json.loads(self.server.run("dead-letter", "show", message["id"], "--output", "json")))
+        return message
 
     def rows(self) -> list[str]:
         return [body for body in self.database.bodies() if body.startswith(self.body(""))]

@@ -18,6 +18,8 @@ class Setup(NamedTuple):
     """The options of a row's worker, handler and queue. Times are in seconds."""
 
     modes: tuple[str, ...] = ("join", "within")
+    is_any_mode: bool = False
+    """The mode matters so little that only the nightly run has more than one."""
     databases: tuple[str, ...] = ("postgres",)
     """Another one is only for rows that share a server."""
     own: Literal["queue", "process", "server"] = "queue"

@@ -25,20 +25,19 @@ MODES = {
     "adapter": ("within", "none"),
 }
 
-# What a language lacks in every row, such as a mode at one database.
-GAPS: dict[str, list[Differs]] = {}
-
 DROPPED = "a cancelled handler is dropped, and so cannot go on"
 LIVENESS = "the process also serves requests, so the starter only reports it as broken, and its platform ends it"
 TWO_HANDLERS = Setup(modes=("none",), own="process", timeout=5, order="strict", has_second_handler=True)
 REDELIVERED = Setup(modes=("none",), timeout=15, failures=2)
-UNTIL_EMPTY = Setup(own="process", until_empty=True, failures=9)
+ANY_MODE = Setup(is_any_mode=True)
+ONE_RUN = ANY_MODE._replace(own="process", until_empty=True)
+UNTIL_EMPTY = ONE_RUN._replace(failures=9)
 PREFETCH = Setup(modes=("join",), own="process", failures=9, variables=(("WORKER_PREFETCH", "8"),))
 # For a row that takes minutes.
 NIGHTLY_MODES = ("none",) if IS_NIGHTLY else ()
 
 GROUP = Setup(commit_every=6)
-STRICT, KEYED = GROUP._replace(order="strict"), GROUP._replace(key="customer")
+STRICT, KEYED = GROUP._replace(order="strict"), GROUP._replace(key="customer", is_any_mode=True)
 JOINED = GROUP._replace(modes=("join",))
 OWN = JOINED._replace(own="process")
 
@@ -63,7 +62,6 @@ NO_SAVEPOINTS = Differs("the client's own drivers refuse them", modes=("join",))
 # A row without a setup runs only at PostgreSQL.
 # fmt: off
 ERRORS = [
-    Row("migration",              errors.waits_for_migration, Setup(order="key")),
     Row("pause in an outage",     errors.pauses),
 
     Row("check violation",        attempt(f"sql {VIOLATION}"), ALL),
@@ -144,10 +142,11 @@ ERRORS = [
 ]
 
 LIFECYCLE = [
+    Row("migration",              errors.waits_for_migration, ANY_MODE._replace(order="key")),
     Row("undecided transaction",  checks.goes_on,         Setup(modes=("within",), own="server", order="key"),
         go="each consumer waits for its own outcome",
         spring="JMS promises one consumer its messages in order, and this one may yet return (Q31)"),
-    Row("restarted worker",       checks.resumes_in_order, Setup(own="process", failures=2)),
+    Row("restarted worker",       checks.resumes_in_order, ANY_MODE._replace(own="process", failures=2)),
     Row("killed worker",          checks.returns_message, Setup(own="process", failures=2)),
     Row("server restart",         checks.cancels_at_loss, Setup(own="server", concurrency=2)),
     Row("second timeout",         checks.fails_worker,    Setup(own="process", timeout=5, order="strict"),
@@ -158,7 +157,7 @@ LIFECYCLE = [
         rust=DROPPED, spring=LIVENESS),
     Row("timeout in order",       checks.keeps_message,   Setup(timeout=10, concurrency=2, order="strict"),
         rust=DROPPED),
-    Row("timeout at max-active",  checks.keeps_message,   Setup(timeout=10, concurrency=2, max_active=1),
+    Row("timeout at max-active",  checks.keeps_message,   ANY_MODE._replace(timeout=10, concurrency=2, max_active=1),
         rust=DROPPED),
     Row("timeout",                checks.counts_timeout,  Setup(timeout=10)),
     Row("earlier run hangs",      checks.starts_no_other, Setup(modes=("none",), timeout=5, concurrency=2, failures=2),
@@ -169,11 +168,11 @@ LIFECYCLE = [
         rust=DROPPED),
     Row("hook of a hung call",    checks.reports_hang,    Setup(modes=("none",), timeout=5),
         spring="an interceptor runs in the listener's thread"),
-    Row("stop",                   checks.lets_finish,     Setup(own="process")),
+    Row("stop",                   checks.lets_finish,     ANY_MODE._replace(own="process")),
     Row("end of grace period",    checks.gives_back,      Setup(own="process", grace=1)),
-    Row("until empty",            checks.empties_queues,  Setup(own="process", until_empty=True),
+    Row("until empty",            checks.empties_queues,  ONE_RUN,
         spring="a container runs as long as its application, and tests use drain"),
-    Row("outages until empty",    checks.allows_five_outages, Setup(own="process", until_empty=True),
+    Row("outages until empty",    checks.allows_five_outages, ONE_RUN,
         spring="a container runs as long as its application"),
     Row("delayed until empty",    checks.fails_at_delayed, UNTIL_EMPTY._replace(order="key"),
         spring="a container runs as long as its application"),
@@ -185,7 +184,7 @@ LIFECYCLE = [
         spring="a container runs as long as its application"),
     Row("stalled until empty",    checks.fails_when_held_up, UNTIL_EMPTY._replace(modes=NIGHTLY_MODES, key="ann"),
         spring="a container runs as long as its application"),
-    Row("lone consumer",          checks.keeps_order,     Setup(failures=9)),
+    Row("lone consumer",          checks.keeps_order,     ANY_MODE._replace(failures=9)),
     Row("lone with prefetch",     checks.keeps_order,     PREFETCH,
         **dict.fromkeys(("dotnet", "rust", "go", "spring", "adapter"), "the program has no prefetch")),
     Row("one of three waits",     checks.passes_beside,   Setup(modes=("none",), concurrency=3, failures=9)),
@@ -225,14 +224,14 @@ GROUPS = [
     Row("group lock wait",        groups.hides_lock_timeout,     OWN._replace(time_factor=10)),
     Row("group of slow calls",    groups.runs_slow_calls_singly, OWN._replace(time_factor=1)),
     Row("group of 32 MiB",        groups.limits_bytes,           OWN._replace(commit_every=16, time_factor=5_000)),
-    Row("group at a stop",        groups.finishes_at_stop,       GROUP._replace(own="process")),
+    Row("group at a stop",        groups.finishes_at_stop,       GROUP._replace(own="process", is_any_mode=True)),
     Row("group after grace",      groups.gives_back,             GROUP._replace(own="process", grace=1)),
     Row("group at max-rate",      groups.keeps_rate,             JOINED._replace(max_rate="2/s")),
     Row("group size",             groups.grows,                  GROUP),
-    Row("group in strict order",  groups.grows,                  STRICT),
+    Row("group in strict order",  groups.grows,                  STRICT._replace(is_any_mode=True)),
     Row("group of one key",       groups.grows,                  KEYED),
     Row("group of one",           groups.runs_alone,             GROUP),
-    Row("group after a failure",  groups.halves,                 STRICT),
+    Row("group after a failure",  groups.halves,                 STRICT._replace(is_any_mode=True)),
     Row("group beside idle ones", groups.splits_beside_idle,     JOINED._replace(concurrency=2)),
     Row("group with bad message", groups.spares_neighbours,      KEYED),
     Row("group lock timeout",     groups.limits_lock_waits,      GROUP),
@@ -307,9 +306,12 @@ CELLS = [Cell(row, mode, database) for row in ROWS for database in row.setup.dat
 
 
 def applies_to(language: str, cell: Cell) -> bool:
+    """By day, an error's row has all modes only at PostgreSQL. Where a row has one mode, the rows take turns."""
     row, mode, database = cell
     if row in CARELESS and not is_guarded(language):
         return False
-    if any(mode in gap.modes and database in gap.databases for gap in GAPS.get(language, [])):
-        return False
-    return mode in MODES[language] and row.check_for(language, mode, database) is not None
+    modes = [each for each in row.setup.modes if each in MODES[language] and row.check_for(language, each, database)]
+    has_one = not IS_NIGHTLY and (row.setup.is_any_mode or (row in ERRORS and database != "postgres"))
+    if has_one and modes:
+        return mode == modes[(ROWS.index(row) + DATABASES.index(database)) % len(modes)]
+    return mode in modes
