@@ -137,7 +137,8 @@ def mariadb(database: Database | None = None) -> contextlib.AbstractContextManag
     """Gives the port. The user `app` may do everything and has no password; the database is `shop`."""
     flags = ["--auth-root-authentication-method=normal", "--skip-test-db", "--innodb-log-file-size=4M"]
     install = ["mariadb-install-db", "--no-defaults", *flags]
-    return _mysql_or_mariadb(install, ["/usr/sbin/mariadbd", "--no-defaults"], database or Database())
+    server = ["/usr/sbin/mariadbd", "--no-defaults", *os.environ.get("HANDFAST_TEST_MARIADB_OPTION", "").split()]
+    return _mysql_or_mariadb(install, server, database or Database())
 
 
 def mysql() -> contextlib.AbstractContextManager[int]:
