@@ -11,7 +11,8 @@ export HANDFAST_LIBRARY="${HANDFAST_LIBRARY:-$(dirname -- "$HANDFAST_PROGRAM")/e
 cd "$checkout"
 
 use_suite
+use_memory
 start_conformance --driver "python3 clients/c/conformance/c_driver.py '$HANDFAST_LIBRARY'"
 PYTHONPATH=clients/conformance:$suite \
-    python3 -m pytest -q -p no:cacheprovider --basetemp "$scratch/programs" clients/c/tests
+    python3 -m pytest -q -p no:cacheprovider --basetemp "${memory:-$scratch}/programs" clients/c/tests
 finish_conformance

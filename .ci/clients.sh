@@ -15,8 +15,18 @@ unset HANDFAST_SERVER HANDFAST_KEY HANDFAST_KEY_FILE
 export PYTHONDONTWRITEBYTECODE=1 PIP_ROOT_USER_ACTION=ignore PIP_DISABLE_PIP_VERSION_CHECK=1
 
 scratch=$(mktemp -d)
-trap 'wait; rm -rf "$scratch"' EXIT
+memory=
+trap 'wait; rm -rf "$scratch" $memory' EXIT
 trap 'exit 1' INT TERM
+
+# use_memory: moves TMPDIR into memory, where a sync costs nothing, if that has 4 GiB free and can hold programs.
+use_memory() {
+    [ "$(df --output=avail /dev/shm | tail -n 1)" -ge 4194304 ] || return 0
+    ! grep -q ' /dev/shm .*noexec' /proc/mounts || return 0
+    memory=$(mktemp -d -p /dev/shm)
+    chmod 755 "$memory"
+    export TMPDIR="$memory"
+}
 
 # cached NAME MAKE: prints the path of a file or directory in the cache, which `MAKE PATH` makes if it is missing.
 cached() (

@@ -5,6 +5,7 @@
 #     .ci/examples.sh [NAME...]
 set -eu
 . "$(dirname -- "$0")/clients.sh"
+use_memory
 cd "$checkout/examples"
 export HANDFAST="$HANDFAST_PROGRAM"
 

@@ -19,7 +19,7 @@ with postgres() as url, Handfast(scratch, "--for-tests").running() as server, \
         SecureHandfast(scratch / "secure").running() as secure:
     os.environ.update(HANDFAST_TEST_SERVER=server.url, TEST_DATABASE_URL=f"{url}?sslmode=disable")
     os.environ.update(SECURE_SERVER=secure.pinned_url(), SECURE_KEY=secure.add_user("go", "--administrator"))
-    sys.exit(subprocess.call(sys.argv[2:]))' "$(mktemp -d -p "$scratch")" go test -count=1 -vet=off "$@" .
+    sys.exit(subprocess.call(sys.argv[2:]))' "$(mktemp -d -p "${memory:-$scratch}")" go test -count=1 -vet=off "$@" .
 }
 
 recipes() (
@@ -33,6 +33,7 @@ recipes() (
 )
 
 use_go 'the Go module'
+use_memory
 if gofmt -d "$checkout/clients/go" "$checkout/examples/go" | grep .; then exit 1; fi
 
 cd "$checkout/clients/go"

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Checks that /v1/openapi.json is valid OpenAPI and that the server conforms to it. schemathesis generates valid and
 # invalid requests from it. No response may have a status of 500 or above, or differ from the description.
-# Before that, it runs .ci/go.sh, and the commands of docs/guides/http.md.
+# It also runs .ci/go.sh, and the commands of docs/guides/http.md.
 # With HANDFAST_NIGHTLY, it also kills a worker that commits with its database over HTTP.
 #
 #     .ci/http.sh [REQUESTS]
@@ -10,7 +10,9 @@
 set -eu
 . "$(dirname -- "$0")/clients.sh"
 
-"$checkout/.ci/go.sh"
+# Go's tests mostly wait.
+"$checkout/.ci/go.sh" >"$scratch/go.log" 2>&1 &
+go=$!
 
 mkdir "$scratch/guide"
 (
@@ -45,3 +47,8 @@ beside_server "
         --exclude-operation-id addIssuer --exclude-operation-id recover \
         --max-examples ${1:-5} --seed 1 --request-timeout 70 --checks $checks"
 cat output
+
+status=0
+wait "$go" || status=$?
+cat "$scratch/go.log"
+exit "$status"

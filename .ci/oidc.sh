@@ -44,4 +44,5 @@ use_cached_venv "$cache/site-tests" "$checkout/docs/site/test-requirements.txt"
 ruff check --no-cache --config "$checkout/clients/python/pyproject.toml" .
 ruff format --no-cache --check --config "$checkout/clients/python/pyproject.toml" .
 mypy --strict --cache-dir "$cache/site-tests/mypy" .
-pytest --quiet -p no:cacheprovider --basetemp "$scratch/pytest"
+use_memory
+pytest --quiet -p no:cacheprovider --basetemp "${memory:-$scratch}/pytest"
