@@ -1,5 +1,6 @@
 from typing import Any
 
+import pytest
 from driver import Handle, Json, fails, message, texts
 from stored import Queue
 from work import Queues
@@ -42,8 +43,6 @@ def test_single_messages_are_moved_and_rejected_with_the_commit(hf: Handle, queu
     for end in ("rollback", "commit"):
         tx = hf.begin()
         assert [tx.receive(queue)["id"] for _ in ids] == ids
-        with fails("refused", text="no-such-queue"):
-            tx.call("move", message=odd, queue="no-such-queue")
         tx.call("move", message=odd, queue=by_hand)
         tx.call("reject", message=bad, text="too large")
         assert by_hand.texts() == []
@@ -51,3 +50,14 @@ def test_single_messages_are_moved_and_rejected_with_the_commit(hf: Handle, queu
     assert [(each["id"], each["label"]) for each in by_hand.messages()] == [(odd, "kept")]
     assert (queue.texts(), dead.texts()) == ([], [LARGE])
     assert hf.receive(dead)["dead_letter"] == {"queue": queue.name, "reason": "Rejected", "error": "too large"}
+
+
+@pytest.mark.guarded
+def test_careless_catching_of_a_refused_move_consumes_nothing(hf: Handle, queue: Queue) -> None:
+    queue.put("order")
+    tx = hf.begin()
+    with fails("refused", text="no-such-queue"):
+        tx.call("move", message=tx.receive(queue)["id"], queue="no-such-queue")
+    with fails("rolled-back"):
+        tx.commit()
+    assert queue.texts() == ["order"]
