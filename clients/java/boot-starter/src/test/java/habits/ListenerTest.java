@@ -4,6 +4,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertSame;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
+import com.zaxxer.hikari.HikariDataSource;
 import handfast.Message;
 import handfast.Received;
 import handfast.RejectException;
@@ -12,6 +13,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.beans.factory.annotation.Autowired;
+import org.springframework.jms.JmsException;
 import org.springframework.jms.config.JmsListenerEndpointRegistry;
 import org.springframework.jms.listener.DefaultMessageListenerContainer;
 import org.springframework.jms.support.converter.MessageConversionException;
@@ -86,6 +88,38 @@ class ListenerTest extends WithHabits {
         jms.convertAndSend("orders", "lamp");
         handfast.drain();
         assertBooked("inner");
+    }
+
+    @Test
+    void aNewTransactionAfterOtherWorkIsRefusedUnlessPlainSpringHasItToo(@Autowired HikariDataSource pool)
+            throws Exception {
+        Runnable apart = () -> in(Propagation.REQUIRES_NEW, () -> {
+            jdbc.execute("select 1");
+            book(Integer.toString(pool.getHikariPoolMXBean().getActiveConnections()));
+        });
+        Runnable late = () -> {
+            jdbc.execute("select 1");
+            apart.run();
+        };
+        deliver("orders", apart);
+        deliver("orders", () -> in(Propagation.REQUIRED, late));
+        deliver("payments", late);
+        assertFails("would not see the earlier work", () -> deliver("orders", late));
+        assertBooked("1", "2", "2");
+    }
+
+    @Test
+    void aRefusedSendRollsBackOnlyItsOwnTransactionEvenIfItIsCaught() throws Exception {
+        Runnable refused = () -> {
+            jdbc.update("insert into booking values ('undone')");
+            assertThrows(JmsException.class, () -> jms.convertAndSend("missing", "never"));
+        };
+        deliver("orders", () -> {
+            assertFails("a send has failed", () -> in(Propagation.REQUIRES_NEW, refused));
+            book("lamp");
+        });
+        assertFails("a send has failed", () -> deliver("orders", refused));
+        assertBooked("lamp");
     }
 
     private void assertCounts(String queue, int attempts, int abandoned) throws Exception {

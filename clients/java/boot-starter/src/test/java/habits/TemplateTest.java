@@ -4,6 +4,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
+import jakarta.jms.JMSContext;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.PersistenceContext;
 import java.util.List;
@@ -54,6 +55,52 @@ class TemplateTest extends WithHabits {
         handfast.client().setQueue("shipments", Map.of("quota-messages", "1"));
         assertThrows(JmsException.class, () -> in(Propagation.REQUIRED, () -> book("desk")));
         assertBooked("lamp");
+    }
+
+    /** Spring only logs an exception from {@code beforeCompletion}. */
+    @ParameterizedTest
+    @ValueSource(strings = {"caught", "caught without a bean", "beforeCompletion", "Hibernate"})
+    void aRefusedSendRollsBackWhateverSwallowsIt(String place) throws Exception {
+        Runnable refused = () -> assertThrows(JmsException.class, () -> jms.convertAndSend("missing", "never"));
+        if (place.endsWith("bean")) {
+            manager = new DataSourceTransactionManager(jdbc.getDataSource());
+        }
+        assertFails("a send has failed", () -> in(Propagation.REQUIRED, () -> {
+            jdbc.update("insert into booking values ('undone')");
+            switch (place) {
+                case "beforeCompletion" -> TransactionSynchronizationManager.registerSynchronization(
+                    new TransactionSynchronization() {
+                        @Override
+                        public void beforeCompletion() {
+                            refused.run();
+                        }
+                    });
+                case "Hibernate" -> entities.persist(new Habits.Booking("flushed", refused));
+                default -> refused.run();
+            }
+        }));
+        assertBooked();
+    }
+
+    @Test
+    void aSessionThatRollsBackItsSendsRollsBackTheTransaction() throws Exception {
+        assertFails("a session has rolled back", () -> in(Propagation.REQUIRED, () -> {
+            jdbc.update("insert into booking values ('undone')");
+            try (JMSContext own = jms.getConnectionFactory().createContext(JMSContext.SESSION_TRANSACTED)) {
+                own.createProducer().send(own.createQueue("shipments"), "never");
+                own.rollback();
+            }
+        }));
+        assertBooked();
+    }
+
+    @Test
+    void entitiesAreFlushedBeforeASend() throws Exception {
+        in(Propagation.REQUIRED, () -> {
+            entities.persist(new Habits.Booking("lamp", () -> ship("flushed")));
+            ship("sent");
+        });
+        assertEquals(List.of("flushed", "sent"), handfast.texts("shipments"));
     }
 
     @Test

@@ -19,10 +19,8 @@ import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.boot.test.context.SpringBootTest;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Import;
-import org.springframework.context.annotation.Primary;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DataSourceTransactionManager;
-import org.springframework.jdbc.datasource.DriverManagerDataSource;
 import org.springframework.jms.annotation.JmsListener;
 import org.springframework.jms.config.DefaultJmsListenerContainerFactory;
 import org.springframework.jms.core.JmsTemplate;
@@ -64,14 +62,8 @@ class AtomicByChoiceTest extends WithPostgres {
     @Import(Annotated.class)
     static class Application implements Contract {
         @Bean
-        @Primary
         static PlatformTransactionManager shop(DataSource dataSource) {
             return new DataSourceTransactionManager(dataSource);
-        }
-
-        @Bean
-        static PlatformTransactionManager archive() {
-            return new DataSourceTransactionManager(new DriverManagerDataSource(DATABASE.jdbcUrl()));
         }
 
         @Bean
@@ -146,24 +138,6 @@ class AtomicByChoiceTest extends WithPostgres {
         void supports() {
             work.run();
         }
-
-        @JmsListener(destination = "new")
-        @Transactional(propagation = Propagation.REQUIRES_NEW)
-        void requiresNew() {
-            work.run();
-        }
-
-        @JmsListener(destination = "lenient")
-        @Transactional(noRollbackFor = ArithmeticException.class)
-        void lenient() {
-            work.run();
-        }
-
-        @JmsListener(destination = "other")
-        @Transactional("archive")
-        void other() {
-            work.run();
-        }
     }
 
     private void book(String order, Propagation propagation, boolean commits) {
@@ -191,10 +165,14 @@ class AtomicByChoiceTest extends WithPostgres {
         assertEquals(List.of(rows, messages), List.of(DATABASE.bookings(), handfast.texts("shipments")));
     }
 
-    @ParameterizedTest
-    @ValueSource(strings = {"method", "class", "interface", "jakarta", "composed", "named", "managed", "bare"})
-    void aListenerWithATransactionIsAtomic(String queue) throws Exception {
-        failAfter(queue, () -> book("undone", Propagation.REQUIRED, true));
+    @Test
+    void aListenerWithATransactionIsAtomic() throws Exception {
+        for (String queue : List.of("class", "interface", "jakarta", "composed", "named", "managed", "bare")) {
+            failAfter(queue, () -> book("undone", Propagation.REQUIRED, true));
+            work = () -> { };
+            handfast.drain();
+        }
+        failAfter("method", () -> book("undone", Propagation.REQUIRED, true));
         assertStored(List.of(), List.of());
         work = () -> {
             book("apart", Propagation.REQUIRES_NEW, false);
@@ -206,7 +184,7 @@ class AtomicByChoiceTest extends WithPostgres {
 
     /** Spring Boot gives the listeners the factory inside of its cache, so the template has a session of its own. */
     @ParameterizedTest
-    @ValueSource(strings = {"plain", "supports", "other"})
+    @ValueSource(strings = {"plain", "supports"})
     void anotherListenerCommitsAndSendsAsItGoes(String queue) throws Exception {
         failAfter(queue, () -> {
             book("desk", Propagation.REQUIRED, true);
@@ -223,18 +201,6 @@ class AtomicByChoiceTest extends WithPostgres {
         work = () -> book("lamp", Propagation.REQUIRED, false);
         handfast.drain();
         assertStored(List.of("desk"), List.of("lamp"));
-    }
-
-    @Test
-    void aListenerWithANewTransactionStartsAndIsNotAtomic() throws Exception {
-        failAfter("new", () -> book("lamp", Propagation.REQUIRED, true));
-        assertStored(List.of(), List.of("lamp"));
-    }
-
-    @Test
-    void aListenerWithNoRollbackForKeepsItsRows() throws Exception {
-        failAfter("lenient", () -> book("lamp", Propagation.REQUIRED, true));
-        assertStored(List.of("lamp"), List.of("lamp"));
     }
 
     @Test

@@ -3,28 +3,29 @@ package routes;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
 import handfast.Child;
+import handfast.Message;
 import handfast.junit.HandfastFixture;
 import handfast.spring.HandfastListenerContainerFactory;
 import jakarta.jms.ConnectionFactory;
 import jakarta.jms.MessageListener;
+import java.nio.file.Path;
 import java.util.List;
-import java.util.concurrent.atomic.AtomicInteger;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import javax.sql.DataSource;
 import org.apache.camel.CamelContext;
 import org.apache.camel.builder.RouteBuilder;
 import org.apache.camel.component.jms.MessageListenerContainerFactory;
 import org.apache.camel.spring.SpringCamelContext;
+import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.api.extension.RegisterExtension;
-import org.junit.jupiter.params.ParameterizedTest;
-import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.SpringApplication;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.boot.test.system.CapturedOutput;
 import org.springframework.boot.test.system.OutputCaptureExtension;
 import org.springframework.context.ApplicationContext;
-import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jms.core.JmsTemplate;
@@ -37,20 +38,24 @@ import shop.WithPostgres;
 @ExtendWith(OutputCaptureExtension.class)
 class ContainersTest extends WithPostgres {
     @RegisterExtension
-    static HandfastFixture handfast = new HandfastFixture().database("shop", JDBC_URL, USER, PASSWORD);
+    static HandfastFixture handfast = new HandfastFixture()
+        .definitions(Path.of("target/test-classes/habits.toml")).database("shop", JDBC_URL, USER, PASSWORD);
 
-    /** Its first delivery fails after the service has returned, where a crash would repeat the row. */
+    /** Each first delivery fails after its service has returned, where a crash would repeat the row. */
     @EnableAutoConfiguration
     static class Application {
-        private final AtomicInteger deliveries = new AtomicInteger();
+        static final String ATOMIC = "?transacted=true&lazyCreateTransactionManager=false&exposeListenerSession=true"
+            + "&consumerType=Custom&messageListenerContainerFactory=#atomic";
+
+        private final Set<String> failed = ConcurrentHashMap.newKeySet();
         @Autowired JdbcTemplate jdbc;
 
         void book() {
             jdbc.update("insert into booking values ('lamp')");
         }
 
-        void failOnce() {
-            if (deliveries.incrementAndGet() == 1) {
+        void failOnce(String consumer) {
+            if (failed.add(consumer)) {
                 throw new IllegalStateException("not yet");
             }
         }
@@ -62,30 +67,20 @@ class ContainersTest extends WithPostgres {
                     book();
                     jms.convertAndSend("shipments", "lamp");
                 });
-                failOnce();
+                failOnce("container");
             };
-        }
-    }
-
-    static class Route {
-        String options() {
-            return "?transacted=true";
         }
 
         @Bean
-        CamelContext camel(ApplicationContext context, Application shop) throws Exception {
+        CamelContext camel(ApplicationContext context) throws Exception {
             CamelContext camel = new SpringCamelContext(context);
             RouteBuilder.addRoutes(camel, routes -> {
-                routes.from("jms:queue:orders" + options()).to("direct:book").process(exchange -> shop.failOnce());
-                routes.from("direct:book").transacted().process(exchange -> shop.book()).to("jms:queue:shipments");
+                routes.from("jms:queue:payments" + ATOMIC).to("direct:book").process(exchange -> failOnce("route"));
+                routes.from("jms:queue:imports?transacted=true").to("direct:book");
+                routes.from("direct:book").transacted().process(exchange -> book()).to("jms:queue:shipments");
             });
             return camel;
         }
-    }
-
-    static class AtomicRoute extends Route {
-        static final String ATOMIC = "?transacted=true&lazyCreateTransactionManager=false&exposeListenerSession=true"
-            + "&consumerType=Custom&messageListenerContainerFactory=#atomic";
 
         @Bean
         MessageListenerContainerFactory atomic(
@@ -94,25 +89,6 @@ class ContainersTest extends WithPostgres {
             return endpoint -> containers.createContainer();
         }
 
-        @Override
-        String options() {
-            return ATOMIC;
-        }
-    }
-
-    static class Container {
-        @Bean
-        DefaultMessageListenerContainer orders(ConnectionFactory factory, MessageListener listener) {
-            var container = new DefaultMessageListenerContainer();
-            container.setConnectionFactory(factory);
-            container.setSessionTransacted(true);
-            container.setDestinationName("orders");
-            container.setMessageListener(listener);
-            return container;
-        }
-    }
-
-    static class AtomicContainer {
         @Bean
         DefaultMessageListenerContainer orders(ConnectionFactory factory, PlatformTransactionManager manager,
                 DataSource dataSource, MessageListener listener) {
@@ -122,41 +98,32 @@ class ContainersTest extends WithPostgres {
             container.setMessageListener(listener);
             return container;
         }
+
+        @Bean
+        DefaultMessageListenerContainer numbers(ConnectionFactory factory, MessageListener listener) {
+            var container = new DefaultMessageListenerContainer();
+            container.setConnectionFactory(factory);
+            container.setDestinationName("numbers");
+            container.setMessageListener(listener);
+            return container;
+        }
     }
 
-    private static ConfigurableApplicationContext start(Class<?> consumer) {
-        return new SpringApplication(Application.class, consumer).run("--spring.profiles.active=jdbc",
-            "--handfast.server=" + handfast.url(), "--spring.datasource.url=" + DATABASE.jdbcUrl());
-    }
-
-    private static long warnings(CapturedOutput log) {
-        return log.getAll().lines().filter(line -> line.matches(".*WARN.*orders.*does not commit together.*")).count();
-    }
-
-    private static void deliver(ConfigurableApplicationContext context) throws Exception {
-        context.getBean(JmsTemplate.class).convertAndSend("orders", "lamp");
-        Child.eventually("the order is consumed", () -> handfast.client().queue("orders").messages() == 0);
-    }
-
-    @ParameterizedTest
-    @ValueSource(classes = {Route.class, Container.class})
-    void anotherContainerIsReportedOnceAtItsStart(Class<?> consumer, CapturedOutput log) throws Exception {
-        try (ConfigurableApplicationContext context = start(consumer)) {
-            Child.eventually("the warning is logged", () -> warnings(log) > 0);
-            deliver(context);
+    @Test
+    void theContainersOfTheFactoryAreAtomicAndOthersGetNoMessage(CapturedOutput log) throws Exception {
+        var context = SpringApplication.run(Application.class, "--spring.profiles.active=jdbc",
+            "--handfast.definitions=", "--spring.datasource.url=" + DATABASE.jdbcUrl());
+        try (context) {
+            for (String queue : List.of("imports", "numbers")) {
+                handfast.client().send(queue, Message.text("lamp"));
+                Child.eventually("the refusal is logged", () -> log.getAll().contains(queue + " would not commit"));
+            }
+            for (String queue : List.of("orders", "payments")) {
+                handfast.client().send(queue, Message.text("lamp"));
+                Child.eventually("the order is consumed", () -> handfast.client().queue(queue).messages() == 0);
+            }
         }
         assertEquals(List.of("lamp", "lamp"), DATABASE.bookings());
-        assertEquals(1, warnings(log));
-    }
-
-    @ParameterizedTest
-    @ValueSource(classes = {AtomicRoute.class, AtomicContainer.class})
-    void aContainerOfTheFactoryIsAtomic(Class<?> consumer, CapturedOutput log) throws Exception {
-        try (ConfigurableApplicationContext context = start(consumer)) {
-            deliver(context);
-        }
-        assertEquals(List.of("lamp"), DATABASE.bookings());
-        assertEquals(List.of("lamp"), handfast.texts("shipments"));
-        assertEquals(0, warnings(log));
+        assertEquals(List.of("lamp", "lamp"), handfast.texts("shipments"));
     }
 }

@@ -8,18 +8,19 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.stream.IntStream;
-import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
 import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 
 /** Kills the application of the Spring guide, its server and its database. */
 @EnabledIfEnvironmentVariable(named = "HANDFAST_NIGHTLY", matches = ".+")
 class CrashTest {
-    @Test
-    void theListenerPassesWithItsPlan(@TempDir Path directory) throws Exception {
+    @ParameterizedTest
+    @ValueSource(strings = {"jdbc", "jpa"})
+    void theListenerPassesWithItsPlan(String profile, @TempDir Path directory) throws Exception {
         String plan = Files.readString(Path.of("target/test-classes/crash-test.toml"));
-        // The application starts again after each kill, which is quicker without JPA.
-        String command = "'" + String.join("' '", Child.java(Shop.class, "--spring.profiles.active=jdbc")) + "'";
+        String command = "'" + String.join("' '", Child.java(Shop.class, "--spring.profiles.active=" + profile)) + "'";
         Files.writeString(directory.resolve("plan.toml"), plan.replace("java -jar target/shop.jar", command));
         Files.writeString(directory.resolve("schema.sql"), "create table booking (body text)");
         Files.write(directory.resolve("orders.txt"), IntStream.range(0, 5_000).mapToObj(n -> "order " + n).toList());

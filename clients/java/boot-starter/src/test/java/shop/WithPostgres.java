@@ -1,13 +1,19 @@
 package shop;
 
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
 import handfast.TestDatabase;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.sql.SQLException;
+import java.util.Objects;
+import java.util.stream.Stream;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.function.Executable;
 import org.springframework.test.context.DynamicPropertyRegistry;
 import org.springframework.test.context.DynamicPropertySource;
 
@@ -48,6 +54,13 @@ public abstract class WithPostgres {
         properties.add("spring.datasource.username", () -> USER);
         properties.add("spring.datasource.password", () -> PASSWORD);
         properties.add("spring.datasource.hikari.minimum-idle", () -> 1);
+    }
+
+    /** Asserts that the call fails, with these words in its message or in that of a cause. */
+    protected static void assertFails(String words, Executable call) {
+        Throwable error = assertThrows(RuntimeException.class, call);
+        assertTrue(Stream.iterate(error, Objects::nonNull, Throwable::getCause)
+            .anyMatch(cause -> cause.toString().contains(words)), error::toString);
     }
 
     @BeforeEach

@@ -4,17 +4,14 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 
 import java.util.List;
 import org.aopalliance.intercept.MethodInterceptor;
-import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.springframework.aop.Advisor;
 import org.springframework.aop.support.NameMatchMethodPointcutAdvisor;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.beans.factory.config.BeanDefinition;
-import org.springframework.boot.test.system.CapturedOutput;
 import org.springframework.context.ApplicationEventPublisher;
 import org.springframework.context.annotation.Bean;
-import org.springframework.context.annotation.Import;
 import org.springframework.context.annotation.Role;
 import org.springframework.jms.annotation.JmsListener;
 import org.springframework.transaction.annotation.Transactional;
@@ -25,7 +22,6 @@ import org.springframework.transaction.event.TransactionalEventListener;
  * An aspect sets the tenant around a {@code @Transactional} listener. Each test first calls the listener directly, as a
  * container of plain Spring does.
  */
-@Import(AspectTest.Listeners.class)
 class AspectTest extends WithInvoices {
     private static Runnable lookUpTenant;
 
@@ -83,29 +79,18 @@ class AspectTest extends WithInvoices {
         lookUpTenant = () -> { };
     }
 
-    @AfterEach
-    void removeDefaultTenant() {
-        defaultTenant = null;
-    }
-
     @Test
-    void anEventThatLosesItsTenantIsReported(CapturedOutput log) throws Exception {
+    void anEventThatWouldLoseItsTenantFailsTheDelivery() throws Exception {
         listeners.pay("1");
-        assertEquals(List.of("1a acme", "1b acme", "2a acme", "2b shared"), deliver("payments", "2", null));
-        deliver("payments", "3", null);
-        assertOneWarning(log, "Listeners.pay runs in one transaction: transactional events and callbacks run after");
-        assertOneWarning(log, "Invoices.addApart runs after the listener has cleared its tenant");
+        assertFails("events and callbacks would run after", () -> deliver("payments", "2", null));
+        assertEquals(List.of("1a acme", "1b acme"), stored());
     }
 
     @Test
-    void aLookupThatFixesTheTenantIsReported(CapturedOutput log) throws Exception {
+    void aLookupThatFixesTheTenantFailsTheDelivery() throws Exception {
         lookUpTenant = () -> invoices.find("0");
         listeners.bill("1");
-        assertEquals(List.of("1 acme", "2 shared"), deliver("numbers", "2", null));
-        assertOneWarning(log, "Listeners.bill keeps the tenant of earlier work");
-    }
-
-    private static void assertOneWarning(CapturedOutput log, String text) {
-        assertEquals(1, log.getAll().lines().filter(line -> line.contains(text)).count());
+        assertFails("Listeners.bill is refused", () -> deliver("numbers", "2", null));
+        assertEquals(List.of("1 acme"), stored());
     }
 }

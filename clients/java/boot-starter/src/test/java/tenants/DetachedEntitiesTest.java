@@ -1,26 +1,26 @@
 package tenants;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
-import static org.junit.jupiter.api.Assertions.assertFalse;
-import static org.junit.jupiter.api.Assertions.assertTrue;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import jakarta.persistence.LockModeType;
+import java.util.ArrayList;
 import java.util.List;
 import org.junit.jupiter.api.Test;
-import org.springframework.boot.test.system.CapturedOutput;
-import org.springframework.test.context.ActiveProfiles;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+import org.junit.jupiter.params.provider.ValueSource;
+import org.springframework.dao.OptimisticLockingFailureException;
 
 /** Each service has its own entities, as it has in a transaction of its own. */
-@ActiveProfiles("detached")
 class DetachedEntitiesTest extends WithInvoices {
     @Test
-    void aLockReadsTheCurrentRow(CapturedOutput log) throws Exception {
+    void aLockReadsTheCurrentRow() throws Exception {
         assertEquals("11", change("orders", "amount", () -> {
             entities.find(Invoice.class, "1");
             jdbc.update("update invoice set amount = 10");
             invoices.run(() -> entities.find(Invoice.class, "1", LockModeType.PESSIMISTIC_WRITE).amount++);
         }));
-        assertFalse(log.getAll().contains("shares the entities"));
     }
 
     @Test
@@ -33,8 +33,15 @@ class DetachedEntitiesTest extends WithInvoices {
     }
 
     @Test
-    void aMaskedFieldIsNotStored() throws Exception {
-        assertEquals("0", change("orders", "amount", () -> invoices.find("1").amount = 99));
+    void aFieldThatIsMaskedInOrAfterAReadOnlyServiceIsNotStored() throws Exception {
+        assertEquals("1", change("orders", "amount", () -> {
+            invoices.find("1").amount = 99;
+            invoices.read(() -> {
+                invoices.find("1").amount = 99;
+                return entities.createQuery("from invoice", Invoice.class).getResultList();
+            });
+            invoices.run(() -> invoices.find("1").amount++);
+        }));
     }
 
     @Test
@@ -55,17 +62,27 @@ class DetachedEntitiesTest extends WithInvoices {
         }));
     }
 
-    @Test
-    void aTransactionalListenerKeepsItsEntities() throws Exception {
-        assertEquals("7", change("shipments", "amount", this::copyOriginalAmount));
+    @ParameterizedTest
+    @ValueSource(strings = {"shipments", "replies"})
+    void aListenerThatIsTransactionalOrDetachesNothingKeepsItsEntities(String queue) throws Exception {
+        assertEquals("7", change(queue, "amount", () -> {
+            Invoice invoice = invoices.find("1");
+            invoices.run(() -> null);
+            invoice.amount = invoice.original.amount();
+        }));
     }
 
-    @Test
-    void anOptimisticLockLastsUntilTheCommit(CapturedOutput log) throws Exception {
-        assertEquals("1", change("orders", "version", () -> {
-            invoices.run(() -> entities.find(Invoice.class, "1", LockModeType.OPTIMISTIC_FORCE_INCREMENT));
-            invoices.add("2");
+    @ParameterizedTest
+    @CsvSource({"OPTIMISTIC, 0", "OPTIMISTIC_FORCE_INCREMENT, 1"})
+    void anOptimisticLockIsCheckedWhenItsServiceReturns(LockModeType lock, String version) throws Exception {
+        assertEquals(version, change("orders", "version", () -> {
+            assertThrows(OptimisticLockingFailureException.class, () -> invoices.run(() -> {
+                entities.find(Invoice.class, "1", lock);
+                return jdbc.update("update invoice set version = 7");
+            }));
+            List<Invoice> locked = new ArrayList<>();
+            invoices.run(() -> locked.add(entities.find(Invoice.class, "1", lock)));
+            locked.getFirst().amount = 99;
         }));
-        assertTrue(log.getAll().contains("an optimistic lock keeps the entities"));
     }
 }

@@ -3,7 +3,6 @@ package tenants;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
-import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import handfast.JoinException;
 import handfast.RejectException;
@@ -11,12 +10,11 @@ import java.util.List;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
-import org.springframework.boot.test.system.CapturedOutput;
 import org.springframework.dao.DataAccessException;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
-/** Tenants and entities with the default settings. */
+/** Listeners that set their tenant themselves. */
 class TenantTest extends WithInvoices {
     @ParameterizedTest
     @ValueSource(strings = {"orders", "shipments"})
@@ -48,40 +46,30 @@ class TenantTest extends WithInvoices {
     @ParameterizedTest
     @ValueSource(booleans = {false, true})
     void aSecondTenantIsRefused(boolean isRouted) throws Exception {
-        String text = assertThrows(IllegalStateException.class, () -> deliver("orders", "acme", () -> {
+        assertFails(isRouted ? "a statement is refused" : "add is refused", () -> deliver("orders", "acme", () -> {
             invoices.add("1");
             TENANT.set(isRouted ? "remote" : "bolt");
             assertThrows(RuntimeException.class, isRouted ? () -> jdbc.execute("select 1") : () -> invoices.add("2"));
-        })).getMessage();
-        assertTrue(text.contains(isRouted ? "a statement is refused" : "Invoices.add is refused"), text);
+        }));
         assertEquals(List.of(), stored());
     }
 
-    private List<String> addInCallback(String id, String tenant) throws Exception {
-        return deliver("orders", "acme", () -> {
-            invoices.find(id);
+    @Test
+    void aCallbackCannotWriteWithoutTheTenantOfItsListener() throws Exception {
+        defaultTenant = "shared";
+        assertFails("cleared its tenant", () -> deliver("orders", "acme", () -> {
+            invoices.find("1");
             TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
                 @Override
                 public void afterCompletion(int status) {
-                    TENANT.set(tenant);
-                    invoices.addApart(id);
+                    assertFails("Invoices.addApart would run after", () -> invoices.addApart("1"));
+                    TENANT.set("acme");
+                    invoices.addApart("2");
                     TENANT.remove();
                 }
             });
-        });
-    }
-
-    @Test
-    void aCallbackWithoutATenantRunsAndIsReported(CapturedOutput log) throws Exception {
-        assertEquals(List.of("1 acme"), addInCallback("1", "acme"));
-        assertTrue(log.getAll().contains("callbacks run after the listener has cleared its tenant"));
-        defaultTenant = "shared";
-        try {
-            assertEquals(List.of("1 acme", "2 shared"), addInCallback("2", null));
-        } finally {
-            defaultTenant = null;
-        }
-        assertTrue(log.getAll().contains("Invoices.addApart runs after"));
+        }));
+        assertEquals(List.of("2 acme"), stored());
     }
 
     @Test
@@ -95,16 +83,5 @@ class TenantTest extends WithInvoices {
             TENANT.set("remote");
             assertEquals("template1", jdbc.queryForObject("select current_database()", String.class));
         }));
-    }
-
-    @Test
-    void entitiesStayManagedWithOneWarning(CapturedOutput log) throws Exception {
-        assertEquals("7", change("orders", "concat(amount, original_id)", () -> {
-            jdbc.execute("select 1");
-            copyOriginalAmount();
-        }));
-        List<String> warnings = log.getAll().lines().filter(line -> line.contains("shares the entities")).toList();
-        assertEquals(1, warnings.size());
-        assertTrue(warnings.get(0).matches(".*Invoices.run .*even under a lock.*handfast.detach-entities=true.*"));
     }
 }

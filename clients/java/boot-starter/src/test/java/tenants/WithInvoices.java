@@ -1,6 +1,8 @@
 package tenants;
 
 import handfast.junit.HandfastFixture;
+import handfast.spring.HandfastListenerContainerFactory;
+import jakarta.jms.ConnectionFactory;
 import jakarta.persistence.Entity;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.FetchType;
@@ -17,11 +19,9 @@ import javax.sql.DataSource;
 import org.hibernate.annotations.TenantId;
 import org.hibernate.context.spi.CurrentTenantIdentifierResolver;
 import org.junit.jupiter.api.BeforeEach;
-import org.junit.jupiter.api.extension.ExtendWith;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.boot.test.context.SpringBootTest;
-import org.springframework.boot.test.system.OutputCaptureExtension;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Import;
 import org.springframework.jdbc.core.JdbcTemplate;
@@ -29,6 +29,7 @@ import org.springframework.jdbc.datasource.DriverManagerDataSource;
 import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
 import org.springframework.jms.annotation.JmsListener;
 import org.springframework.jms.core.JmsTemplate;
+import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.annotation.Propagation;
 import org.springframework.transaction.annotation.Transactional;
 import shop.WithPostgres;
@@ -38,7 +39,6 @@ import shop.WithPostgres;
     "handfast.definitions=classpath:habits.toml",
     "spring.jpa.properties.hibernate.tenant_identifier_resolver=tenants.WithInvoices$Resolver",
     "logging.level.org.springframework.orm.jpa=debug"})
-@ExtendWith(OutputCaptureExtension.class)
 public abstract class WithInvoices extends WithPostgres {
     static final ThreadLocal<String> TENANT = new ThreadLocal<>();
     /** Without it, a session that opens before its tenant is set fails. */
@@ -101,6 +101,11 @@ public abstract class WithInvoices extends WithPostgres {
             return entities.find(Invoice.class, id);
         }
 
+        @Transactional(readOnly = true)
+        public void read(Supplier<?> work) {
+            work.get();
+        }
+
         @Transactional
         public void run(Supplier<?> work) {
             work.get();
@@ -108,7 +113,7 @@ public abstract class WithInvoices extends WithPostgres {
     }
 
     @EnableAutoConfiguration
-    @Import(Invoices.class)
+    @Import({Invoices.class, AspectTest.Listeners.class})
     static class Application {
         @Bean
         static DataSource dataSource() {
@@ -124,7 +129,16 @@ public abstract class WithInvoices extends WithPostgres {
             return router;
         }
 
+        @Bean
+        static HandfastListenerContainerFactory sharing(
+                ConnectionFactory jms, PlatformTransactionManager manager, DataSource dataSource) {
+            var factory = new HandfastListenerContainerFactory(jms, "shop", manager, dataSource);
+            factory.setDetachEntities(false);
+            return factory;
+        }
+
         @JmsListener(destination = "orders")
+        @JmsListener(destination = "replies", containerFactory = "sharing")
         public void take(String tenant) {
             TENANT.set(tenant);
             try {
@@ -149,6 +163,7 @@ public abstract class WithInvoices extends WithPostgres {
 
     @BeforeEach
     void createTable() throws SQLException {
+        defaultTenant = null;
         DATABASE.column("drop table if exists invoice; create table invoice (id text check (id <> ''), tenant text, "
             + "version int, original_id text, amount int)");
     }
@@ -169,14 +184,5 @@ public abstract class WithInvoices extends WithPostgres {
         DATABASE.column("insert into invoice values ('0', 'acme', 0, null, 7), ('1', 'acme', 0, '0', 0)");
         deliver(queue, "acme", work);
         return DATABASE.column("select " + column + " from invoice where id = '1'").get(0);
-    }
-
-    /** Loads lazily after another service, and saves nothing. */
-    void copyOriginalAmount() {
-        Invoice invoice = invoices.find("1");
-        invoices.run(() -> null);
-        invoices.run(() -> null);
-        invoice.amount = invoice.original.amount();
-        invoice.original = null;
     }
 }

@@ -9,8 +9,6 @@ import handfast.spring.TransactionalSends;
 import jakarta.jms.ConnectionFactory;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
-import org.apache.commons.logging.Log;
-import org.apache.commons.logging.LogFactory;
 import org.springframework.beans.BeanWrapper;
 import org.springframework.beans.BeanWrapperImpl;
 import org.springframework.beans.DirectFieldAccessor;
@@ -30,8 +28,6 @@ import org.springframework.util.function.SingletonSupplier;
  * many applications declare their own, as Spring's guides show, and those must be atomic too.
  */
 final class AtomicBeans implements BeanPostProcessor {
-    private static final Log LOG = LogFactory.getLog(AtomicBeans.class);
-
     /** This and {@link #sends} are null for an application without a database. */
     private final String resource;
     private final TransactionalSends sends;
@@ -53,10 +49,10 @@ final class AtomicBeans implements BeanPostProcessor {
         } else if (sends != null && bean instanceof ConnectionFactory && unwrap(bean) != null) {
             if (properties().atomicByDefault()) {
                 sends.addFactory(unwrap(bean));
+                unwrap(bean).observeConsumers(new OtherContainers(resource));
             } else {
                 sends.addFactoryForListeners(unwrap(bean));
             }
-            unwrap(bean).observeConsumers(new OtherContainers(resource));
         }
         return bean;
     }
@@ -74,9 +70,11 @@ final class AtomicBeans implements BeanPostProcessor {
         DirectFieldAccessor settings = new DirectFieldAccessor(given);
         ConnectionFactory jms = (ConnectionFactory) settings.getPropertyValue("connectionFactory");
         if (given.getClass() != DefaultJmsListenerContainerFactory.class || unwrap(jms) == null) {
-            if (resource != null) {
-                LOG.warn("The listeners of " + name + " do not commit together with " + resource + "; that needs a "
-                    + "plain DefaultJmsListenerContainerFactory, and a HandfastConnectionFactory without XA");
+            if (resource != null && unwrap(jms) != null && properties().atomicByDefault()
+                    && jms != beans.getBean(ImmediateSends.class).connectionFactory()) {
+                throw new IllegalStateException("The listeners of " + name + " would not commit together with "
+                    + resource + ". Use a plain DefaultJmsListenerContainerFactory. For separate transactions, give it "
+                    + "the connection factory of the bean ImmediateSends");
             }
             return given;
         }

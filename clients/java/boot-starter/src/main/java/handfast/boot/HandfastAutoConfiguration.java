@@ -7,8 +7,6 @@ import handfast.jms.HandfastXAConnectionFactory;
 import jakarta.jms.ConnectionFactory;
 import java.io.IOException;
 import javax.sql.DataSource;
-import org.apache.commons.logging.Log;
-import org.apache.commons.logging.LogFactory;
 import org.springframework.beans.factory.ObjectProvider;
 import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
@@ -31,8 +29,6 @@ import org.springframework.transaction.jta.JtaTransactionManager;
     "org.springframework.boot.jms.autoconfigure.JmsAutoConfiguration"})
 @EnableConfigurationProperties(HandfastProperties.class)
 public class HandfastAutoConfiguration {
-    private static final Log LOG = LogFactory.getLog(HandfastAutoConfiguration.class);
-
     /** A post-processor is created before the properties can be bound. */
     @Bean
     static AtomicBeans handfastAtomicBeans(Environment environment, ApplicationContext beans) {
@@ -94,19 +90,23 @@ public class HandfastAutoConfiguration {
             if (properties.definitions() != null) {
                 apply(client, context.getResource(properties.definitions()));
             }
-            if (properties.resource() == null && context.getBeanNamesForType(DataSource.class).length > 0) {
-                warnOfSeparateCommits(context);
+            if (properties.resource() == null && properties.atomicByDefault()
+                    && context.getBeanNamesForType(DataSource.class).length > 0) {
+                checkUsesXa(context);
             }
             check.problem();
         };
     }
 
-    private static void warnOfSeparateCommits(ApplicationContext context) {
-        String problem = "Messages do not commit together with the database, because ";
+    private static void checkUsesXa(ApplicationContext context) {
+        String problem = "Messages would not commit together with the database. To accept that, set "
+            + "handfast.atomic-by-default=false. Otherwise ";
         if (context.getBeanNamesForType(JtaTransactionManager.class).length == 0) {
-            LOG.warn(problem + "handfast.resource is not set");
-        } else if (AtomicBeans.unwrap(context.getBeanProvider(ConnectionFactory.class).getIfUnique()) != null) {
-            LOG.warn(problem + "JTA needs a HandfastXAConnectionFactory. See \"Spring Boot and XA\" in the JMS guide");
+            throw new IllegalStateException(problem + "register the database, and set handfast.resource to its name");
+        }
+        if (AtomicBeans.unwrap(context.getBeanProvider(ConnectionFactory.class).getIfUnique()) != null) {
+            throw new IllegalStateException(
+                problem + "give JTA a HandfastXAConnectionFactory, as in \"Spring Boot and XA\" of the JMS guide");
         }
     }
 

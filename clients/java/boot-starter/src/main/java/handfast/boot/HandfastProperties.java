@@ -3,7 +3,6 @@ package handfast.boot;
 import java.time.Duration;
 import java.util.List;
 import org.springframework.boot.context.properties.ConfigurationProperties;
-import org.springframework.boot.context.properties.bind.ConstructorBinding;
 import org.springframework.boot.context.properties.bind.DefaultValue;
 import org.springframework.util.StringUtils;
 
@@ -22,28 +21,15 @@ import org.springframework.util.StringUtils;
  */
 @ConfigurationProperties(prefix = "handfast", ignoreUnknownFields = false)
 public record HandfastProperties(String server, String key, String resource, String definitions,
-        List<String> trustedPackages, Duration listenerTimeout, boolean detachEntities,
+        List<String> trustedPackages, Duration listenerTimeout, @DefaultValue("true") boolean detachEntities,
         @DefaultValue("true") boolean atomicByDefault) {
     /** Replaces each empty text by null. */
-    @ConstructorBinding
     public HandfastProperties {
         server = textOrNull(server);
         key = textOrNull(key);
         resource = textOrNull(resource);
         definitions = textOrNull(definitions);
         trustedPackages = trustedPackages == null ? List.of() : trustedPackages;
-    }
-
-    /** Makes listeners and sends atomic by default. */
-    public HandfastProperties(String server, String key, String resource, String definitions,
-            List<String> trustedPackages, Duration listenerTimeout, boolean detachEntities) {
-        this(server, key, resource, definitions, trustedPackages, listenerTimeout, detachEntities, true);
-    }
-
-    /** Sets no listener timeout, and keeps entities managed. */
-    public HandfastProperties(
-            String server, String key, String resource, String definitions, List<String> trustedPackages) {
-        this(server, key, resource, definitions, trustedPackages, null, false);
     }
 
     static String textOrNull(String value) {

@@ -4,8 +4,8 @@ import jakarta.jms.ConnectionFactory;
 import org.springframework.beans.factory.DisposableBean;
 
 /**
- * A bean that provides connections whose sends join neither a listener nor a transaction of the database. It is not a
- * {@code ConnectionFactory} itself, because Spring Boot and most applications expect only one such bean.
+ * A bean that provides connections whose sends and receives join no listener and no transaction of the database. It is
+ * not a {@code ConnectionFactory} itself, because Spring Boot and most applications expect only one such bean.
  */
 public final class ImmediateSends implements DisposableBean {
     private final ConnectionFactory factory;

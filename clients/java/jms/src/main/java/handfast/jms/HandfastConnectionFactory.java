@@ -123,7 +123,7 @@ public class HandfastConnectionFactory
 
     /**
      * Makes each send of a new connection ask for the calling thread's transaction, and join it unless that is null.
-     * The session's own commit and rollback then do not affect the send. The exceptions of
+     * A failed send, or a rollback of its session, then fails that transaction. The exceptions of
      * {@link SessionTransaction#bindThread} apply. It is meant for frameworks, and is not stored in JNDI.
      */
     public void sendInOuterTransactions(Supplier<OuterTransaction> current) {
@@ -131,9 +131,8 @@ public class HandfastConnectionFactory
     }
 
     /**
-     * Shows the observer the destination of each consumer of a new connection, on the thread that creates it,
-     * unless it receives in that thread's {@link SessionTransaction}. It is meant for frameworks, and is not stored in
-     * JNDI.
+     * Shows the observer the destination of each consumer of a new connection, on the thread that creates it. An
+     * exception refuses the consumer. It is meant for frameworks, and is not stored in JNDI.
      */
     public void observeConsumers(Consumer<Destination> observer) {
         consumerObserver = observer;

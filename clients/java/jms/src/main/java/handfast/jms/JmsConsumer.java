@@ -117,6 +117,7 @@ final class JmsConsumer implements QueueReceiver, TopicSubscriber {
         if (listener != null) {
             throw new IllegalStateException("a consumer with a message listener cannot also receive");
         }
+        SessionTransaction.checkReceive(session, destination);
         if (!deadline.hasPassed()) {
             UnsentRequests.warnIfAwaited(destination, selector);
         }

@@ -38,6 +38,8 @@ class JmsSession implements QueueSession, TopicSession {
     private final Object closeLock = new Object();
     private final Dispatcher dispatcher = new Dispatcher(this);
     private volatile boolean closed;
+    /** The outermost transaction that has taken sends of this transacted session since its last commit, or null. */
+    volatile OuterTransaction outer;
 
     JmsSession(JmsConnection connection, Domain domain, int mode, Work work) {
         this.connection = connection;
@@ -427,8 +429,11 @@ class JmsSession implements QueueSession, TopicSession {
             throws JMSException {
         JmsConsumer consumer = new JmsConsumer(this, destination, selector, noLocal, source);
         consumers.add(consumer);
-        if (!SessionTransaction.isBound(this)) {
+        try {
             connection.noteConsumer(destination);
+        } catch (RuntimeException refused) {
+            consumer.close();
+            throw Errors.translate(refused);
         }
         if (closed) {
             consumer.close();

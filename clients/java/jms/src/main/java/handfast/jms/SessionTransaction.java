@@ -9,6 +9,7 @@ import jakarta.jms.Destination;
 import jakarta.jms.JMSException;
 import jakarta.jms.Message;
 import jakarta.jms.TemporaryQueue;
+import jakarta.jms.TemporaryTopic;
 import java.time.Duration;
 import java.util.HashSet;
 import java.util.Objects;
@@ -24,6 +25,8 @@ import java.util.function.Consumer;
 public final class SessionTransaction {
     private static final ThreadLocal<SessionTransaction> BOUND = new ThreadLocal<>();
     private static final ThreadLocal<Duration> TIMEOUT = ThreadLocal.withInitial(() -> Duration.ZERO);
+    private static final String SENDS_ROLLED_BACK = "a session has rolled back sends that had joined another "
+        + "transaction; for a transaction of its own, create it with a second HandfastConnectionFactory";
 
     private final JmsSession session;
     private final LocalWork work;
@@ -41,7 +44,8 @@ public final class SessionTransaction {
     private boolean sendsAtOnce;
     /** Such a send may be in another session, which commits right after this one. */
     private boolean hasSentApart;
-    private Consumer<Throwable> observer;
+    private BooleanSupplier isSuspended = () -> false;
+    private Consumer<Throwable> observer = error -> { };
 
     private SessionTransaction(JmsSession session, LocalWork work, Destination requester) {
         this.session = session;
@@ -106,21 +110,32 @@ public final class SessionTransaction {
         BOUND.set(this);
     }
 
+    /** Keeps the bound thread's sends apart while the framework has suspended the database's transaction. */
+    public void sendApartWhile(BooleanSupplier value) {
+        isSuspended = value;
+    }
+
     /**
-     * Shows the observer each failure of a send on the bound thread, until {@link #sendAtOnce} or
-     * {@link #unbindThread}: of a session of the same connection factory and key, and of {@link Handfast#within}. A
-     * container needs this while its framework may swallow the exceptions of callbacks.
+     * Shows the observer each failure of a send on the bound thread, unless its sends stay apart: of a session of the
+     * same connection factory and key, and of {@link Handfast#within}. The program or its framework may catch these.
      */
     public void observeFailedSends(Consumer<Throwable> value) {
-        observer = value;
-        Handfast.observeFailuresOfWithin(value);
+        observer = error -> {
+            if (!isApart()) {
+                value.accept(error);
+            }
+        };
+        Handfast.observeFailuresOfWithin(observer);
     }
 
     /** Follows the end of the database's transaction. The sends that would have joined are durable when they return. */
     public void sendAtOnce() {
         sendsAtOnce = true;
         uncommitted.clear();
-        observeFailedSends(null);
+    }
+
+    private boolean isApart() {
+        return sendsAtOnce || isSuspended.getAsBoolean();
     }
 
     /** Ends the effects of {@link #bindThread} and {@link #sendAtOnce} on this thread, if there are any. */
@@ -134,16 +149,35 @@ public final class SessionTransaction {
         return bound != null && bound.session == session;
     }
 
-    /** Runs a send, or a call that a send needs, and shows its failure to the observer of this thread. */
+    /** Runs a send, or a call that a send needs, and reports its failure to the thread's transaction. */
     static <T> T observed(JmsConnection connection, Errors.Call<T> call) throws JMSException {
         try {
             return call.call();
         } catch (Throwable error) {
+            OuterTransaction outer = connection.outerTransaction();
             SessionTransaction bound = BOUND.get();
-            if (bound != null && bound.observer != null && connection.hasOriginOf(bound.session.connection())) {
+            if (outer != null) {
+                outer.fail(error);
+            } else if (bound != null && connection.hasOriginOf(bound.session.connection())) {
                 bound.observer.accept(error);
             }
             throw error;
+        }
+    }
+
+    /** Refuses a receive that would commit apart from the database's transaction which takes the thread's sends. */
+    static void checkReceive(JmsSession receiver, Destination source) throws JMSException {
+        if (isBound(receiver) || source instanceof TemporaryQueue || source instanceof TemporaryTopic) {
+            return;
+        }
+        OuterTransaction outer = receiver.connection().outerTransaction();
+        SessionTransaction bound = BOUND.get();
+        boolean isInListener = bound != null && bound.enlisted != null && !bound.isApart()
+            && receiver.connection().hasOriginOf(bound.session.connection());
+        if (outer == null ? isInListener : outer.isOpen()) {
+            throw new jakarta.jms.IllegalStateException("a receive from " + source + " would not commit with the "
+                + "database's transaction; receive in a listener or in its own session. To receive apart, use a second "
+                + "HandfastConnectionFactory, such as that of the starter's bean ImmediateSends");
         }
     }
 
@@ -167,12 +201,15 @@ public final class SessionTransaction {
         }
         OuterTransaction outer = sender.connection().outerTransaction();
         if (outer != null) {
+            if (own.sendsInTransaction() && (sender.outer == null || !sender.outer.isOpen())) {
+                sender.outer = outer;
+            }
             return new OuterSends(sender.connection().client(), outer);
         }
         if (bound == null || !sender.connection().hasOriginOf(bound.session.connection())) {
             return own;
         }
-        if (bound.sendsAtOnce) {
+        if (bound.isApart()) {
             return bound.apart(sender);
         }
         boolean isPrepared = bound.isDatabaseOpen != null;
@@ -206,10 +243,14 @@ public final class SessionTransaction {
      * prepare, only an exception can keep the database from committing.
      */
     static void noteEnd(JmsSession sender, boolean commits) throws JMSException {
+        OuterTransaction outer = sender.outer;
+        sender.outer = null;
+        if (outer != null && !commits) {
+            outer.fail(new IllegalStateException(SENDS_ROLLED_BACK));
+        }
         SessionTransaction bound = BOUND.get();
         if (bound != null && bound.uncommitted.remove(sender) && !commits) {
-            var error = new IllegalStateException("a session has rolled back sends that had joined the listener's "
-                + "transaction; for a transaction of its own, create it with a second HandfastConnectionFactory");
+            var error = new IllegalStateException(SENDS_ROLLED_BACK);
             if (bound.isDatabaseOpen != null) {
                 throw Errors.translate(error);
             }

@@ -21,7 +21,6 @@ import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.TransactionStatus;
-import org.springframework.transaction.TransactionSystemException;
 import org.springframework.transaction.UnexpectedRollbackException;
 import org.springframework.transaction.support.ResourceTransactionManager;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
@@ -59,7 +58,12 @@ final class DatabaseTransaction {
     void begin() {
         status = manager.getTransaction(definition);
         entityManager = findEntityManager(manager);
-        hibernate = entityManager != null && HAS_HIBERNATE ? HibernateHooks.of(entityManager) : null;
+        hibernate = hibernateOf(entityManager);
+    }
+
+    /** Returns null unless there is an entity manager of Hibernate. */
+    static HibernateHooks hibernateOf(Object entityManager) {
+        return entityManager != null && HAS_HIBERNATE ? HibernateHooks.of(entityManager) : null;
     }
 
     Connection connection() {
@@ -68,15 +72,6 @@ final class DatabaseTransaction {
 
     Object entityManager() {
         return entityManager;
-    }
-
-    int isolation() {
-        try {
-            return definition.getIsolationLevel() == TransactionDefinition.ISOLATION_DEFAULT
-                ? connection.getTransactionIsolation() : definition.getIsolationLevel();
-        } catch (SQLException error) {
-            throw new TransactionSystemException("Could not read the isolation level", error);
-        }
     }
 
     /** Returns whether a new connection would come from the same data source. */
@@ -137,20 +132,19 @@ final class DatabaseTransaction {
         }
     }
 
-    /** Only Hibernate tells whether it manages any. */
-    boolean mayHaveEntities() {
-        return entityManager != null && (hibernate == null || hibernate.hasEntities());
+    void setOrmReadOnly(boolean value) {
+        if (hibernate != null) {
+            hibernate.setReadOnly(value);
+        }
     }
 
-    /** Returns false under an optimistic lock, which Hibernate checks at the commit and only for a managed entity. */
-    boolean detachEntities() {
-        if (hibernate != null && hibernate.hasOptimisticLock()) {
-            return false;
+    void detachEntities() {
+        if (hibernate != null) {
+            hibernate.upgradeOptimisticLocks();
         }
         if (entityManager != null) {
             call(entityManager, "clear");
         }
-        return true;
     }
 
     /** Returns the entity manager of the current transaction, or null. A wrapper of the manager hides its resource. */

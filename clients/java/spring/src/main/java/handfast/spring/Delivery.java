@@ -32,7 +32,7 @@ final class Delivery {
     /** Set when the commit begins. */
     private DatabaseTransaction database;
     private boolean isPrepared;
-    /** The first exception of the commit, which Spring and Hibernate may wrap or swallow. */
+    /** The first exception of a send or of the commit, which the program, Spring or Hibernate may swallow. */
     private RuntimeException failure;
 
     Delivery(Session session, ListenerCall call, ListenerSettings settings, BooleanSupplier goesOn) {
@@ -47,8 +47,11 @@ final class Delivery {
     void run(Listener listener) throws JMSException {
         spring.start();
         TransactionSynchronizationManager.registerSynchronization(new CommitSession());
+        transaction.sendApartWhile(() -> !TransactionSynchronizationManager.isActualTransactionActive());
+        transaction.observeFailedSends(this::failSend);
         try (Services services = new Services(settings, spring)) {
             listener.invoke();
+            checkNoFailure();
             services.checkCanCommit();
         } catch (JMSException | RuntimeException error) {
             // The listener may have taken an outage for a fault of its message.
@@ -62,8 +65,6 @@ final class Delivery {
     /** Prepares after all callbacks, so that their sends and failures count like those of the listener. */
     private void commit() {
         database.beforeCommit(this::prepare);
-        // So far, only the program can have caught an exception. From here on, a JPA provider may swallow it.
-        transaction.observeFailedSends(this::failSend);
         try {
             database.commit();
         } catch (RuntimeException error) {
@@ -85,8 +86,9 @@ final class Delivery {
     }
 
     private void failSend(Throwable error) {
-        if (database.isOpen()) {
-            fail(new IllegalStateException("a send has failed during the commit: " + error.getMessage(), error));
+        // A send of a REQUIRES_NEW method fails only that method's transaction.
+        if (database == null ? WithinContainer.isInListenersTransaction() : database.isOpen()) {
+            fail(SendingTransaction.rolledBackBy(error));
             if (isPrepared) {
                 database.preventCommit();
             }

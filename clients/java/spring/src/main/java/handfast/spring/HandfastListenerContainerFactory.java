@@ -114,8 +114,9 @@ public class HandfastListenerContainerFactory extends DefaultJmsListenerContaine
     }
 
     /**
-     * With true, JPA flushes and clears around each outermost service of a listener without {@code @Transactional}.
-     * Otherwise entities stay managed, and may be stale. The starter replaces null, the default, by its property.
+     * JPA flushes and clears around each outermost service of a listener without {@code @Transactional}. With false,
+     * entities stay managed, and may be stale. Null, the default, means true, and the starter replaces it by its
+     * property.
      */
     public void setDetachEntities(Boolean value) {
         detachEntities = value;
@@ -200,7 +201,7 @@ public class HandfastListenerContainerFactory extends DefaultJmsListenerContaine
             Objects.requireNonNullElse(listenerTimeout, Duration.ZERO), interceptor, fatalErrorHandler);
         return resource == null ? new ListenerContainer(options)
             : new WithinContainer(options,
-                new ListenerSettings(resource, manager, dataSource, Boolean.TRUE.equals(detachEntities)));
+                new ListenerSettings(resource, manager, dataSource, !Boolean.FALSE.equals(detachEntities)));
     }
 
     @Override

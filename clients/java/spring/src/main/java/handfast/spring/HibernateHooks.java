@@ -1,16 +1,19 @@
 package handfast.spring;
 
 import jakarta.persistence.EntityManager;
+import jakarta.persistence.LockModeType;
+import jakarta.persistence.PersistenceException;
 import jakarta.transaction.Status;
 import jakarta.transaction.Synchronization;
 import java.time.Duration;
-import java.util.Arrays;
 import java.util.Objects;
 import org.hibernate.FlushMode;
 import org.hibernate.LockMode;
+import org.hibernate.Session;
 import org.hibernate.engine.spi.SharedSessionContractImplementor;
 import org.hibernate.resource.transaction.spi.TransactionCoordinator;
 import org.hibernate.resource.transaction.spi.TransactionObserver;
+import org.springframework.orm.jpa.EntityManagerFactoryUtils;
 
 /**
  * Hibernate flushes and runs its own callbacks inside of the manager's commit. These hooks are between those callbacks
@@ -20,11 +23,13 @@ final class HibernateHooks {
     private final SharedSessionContractImplementor session;
     private final TransactionCoordinator coordinator;
     private final Object tenant;
+    private final FlushMode flushMode;
 
     private HibernateHooks(SharedSessionContractImplementor session) {
         this.session = session;
         coordinator = session.getTransactionCoordinator();
         tenant = currentTenant();
+        flushMode = session.getHibernateFlushMode();
     }
 
     /** Returns null for the entity manager of another provider. */
@@ -50,14 +55,34 @@ final class HibernateHooks {
         session.getJdbcCoordinator().setTransactionTimeOut((int) Math.max(0, left.plusMillis(999).toSeconds()));
     }
 
-    boolean hasEntities() {
-        return session.getPersistenceContext().getNumberOfManagedEntities() > 0;
+    /** Keeps queries from flushing, as Spring does for a read-only transaction. */
+    void setReadOnly(boolean value) {
+        ((Session) session).setHibernateFlushMode(value ? FlushMode.MANUAL : flushMode);
     }
 
-    boolean hasOptimisticLock() {
-        return Arrays.stream(session.getPersistenceContext().reentrantSafeEntityEntries())
-            .map(each -> each.getValue().getLockMode())
-            .anyMatch(lock -> lock == LockMode.OPTIMISTIC || lock == LockMode.OPTIMISTIC_FORCE_INCREMENT);
+    /**
+     * Hibernate checks an optimistic lock at the commit, and only for a managed entity. A pessimistic one checks the
+     * version at once, and keeps it until the commit.
+     */
+    void upgradeOptimisticLocks() {
+        for (var entity : session.getPersistenceContext().reentrantSafeEntityEntries()) {
+            LockMode lock = entity.getValue().getLockMode();
+            try {
+                if (lock == LockMode.OPTIMISTIC) {
+                    ((EntityManager) session).lock(entity.getKey(), LockModeType.PESSIMISTIC_READ);
+                } else if (lock == LockMode.OPTIMISTIC_FORCE_INCREMENT) {
+                    ((EntityManager) session).lock(entity.getKey(), LockModeType.PESSIMISTIC_FORCE_INCREMENT);
+                }
+            } catch (PersistenceException error) {
+                throw EntityManagerFactoryUtils.convertJpaAccessExceptionIfPossible(error);
+            }
+        }
+    }
+
+    /** Returns whether Hibernate has called this thread's code, such as an entity listener, which must not flush. */
+    static boolean isInCallback() {
+        return StackWalker.getInstance()
+            .walk(frames -> frames.anyMatch(frame -> frame.getClassName().startsWith("org.hibernate.")));
     }
 
     boolean flushesAtCommit() {

@@ -49,8 +49,8 @@ class ListenerContainer extends DefaultMessageListenerContainer {
         isPlain = true;
     }
 
-    final boolean isPlain() {
-        return isPlain;
+    boolean isAtomic() {
+        return !isPlain;
     }
 
     /** Only a plain container may leave the end of its deliveries to Spring. */
@@ -71,12 +71,12 @@ class ListenerContainer extends DefaultMessageListenerContainer {
                 : explainRefusal(getTransactionManager())));
         }
         if (options.interceptor != null || !options.timeout.isZero()) {
-            logger.warn(subject + " runs without the ListenerInterceptor and the listener timeout. They need "
-                + "sessionTransacted, and no transaction manager on the factory");
+            throw new IllegalStateException(subject + " would run without the ListenerInterceptor and the listener "
+                + "timeout. They need sessionTransacted, and no transaction manager on the factory");
         }
     }
 
-    static String explainRefusal(PlatformTransactionManager manager) {
+    private static String explainRefusal(PlatformTransactionManager manager) {
         if (manager instanceof JtaTransactionManager) {
             return "JTA needs XA. Leave handfast.resource unset, and declare a ConnectionFactory bean that wraps a "
                 + "HandfastXAConnectionFactory, as in \"Spring Boot and XA\" of the JMS guide";
@@ -166,9 +166,10 @@ class ListenerContainer extends DefaultMessageListenerContainer {
         ListenerCall call = new ListenerCall(SessionTransaction.of(message), options.blamesConversions, isStopping);
         Delivery.Listener delivery =
             () -> deliver(session, call, () -> call.invoke(() -> super.invokeListener(session, message)));
-        if (isPlain) {
+        if (!isAtomic()) {
             Transaction.expectSeparateWork();
-        } else {
+        }
+        if (!isPlain) {
             call.transaction.bindThread();
         }
         isDelivering.set(true);

@@ -1,10 +1,13 @@
 package handfast.spring;
 
+import java.sql.Connection;
+import java.sql.SQLException;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import javax.sql.DataSource;
 import org.apache.commons.logging.Log;
 import org.apache.commons.logging.LogFactory;
+import org.springframework.transaction.CannotCreateTransactionException;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.DefaultTransactionDefinition;
@@ -25,6 +28,7 @@ final class ListenerSettings {
     /** The listener or its factory asks for one transaction, which its services join with any provider. */
     boolean isTransactional;
     private final Set<String> warnings = ConcurrentHashMap.newKeySet();
+    private volatile Integer defaultIsolation;
 
     ListenerSettings(String resource, PlatformTransactionManager manager, DataSource dataSource,
             boolean detachesEntities) {
@@ -43,6 +47,24 @@ final class ListenerSettings {
         definition.setTimeout(declared.getTimeout());
         // With SUPPORTS, a method that the listener calls would begin a transaction of its own, and may write.
         definition.setReadOnly(declared.isReadOnly() && isTransactional);
+    }
+
+    /**
+     * Replaces {@code ISOLATION_DEFAULT} by the pool's level. The first call reads that from the given connection,
+     * which must have it, or else from a new one.
+     */
+    int resolveIsolation(int level, Connection inUse) {
+        if (level != TransactionDefinition.ISOLATION_DEFAULT) {
+            return level;
+        }
+        if (defaultIsolation == null) {
+            try (Connection borrowed = inUse == null ? dataSource.getConnection() : null) {
+                defaultIsolation = (inUse == null ? borrowed : inUse).getTransactionIsolation();
+            } catch (SQLException error) {
+                throw new CannotCreateTransactionException("Could not read the default isolation level", error);
+            }
+        }
+        return defaultIsolation;
     }
 
     /** Adds the listener's name and the way to opt out. */

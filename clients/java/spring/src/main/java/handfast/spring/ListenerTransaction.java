@@ -29,8 +29,9 @@ final class ListenerTransaction {
     /** Null if the manager cannot begin lazily. */
     private LazyResources lazy;
     private DatabaseTransaction database;
-    /** The level that the first service has asked for, or null. */
-    private Integer isolation;
+    /** The level of the listener, or of the service that begins the database's transaction. */
+    private int isolation;
+    private boolean isReadOnly;
     private boolean isEnlisted;
     private boolean isEnding;
     /** Null without a timeout. */
@@ -42,6 +43,7 @@ final class ListenerTransaction {
     ListenerTransaction(ListenerSettings settings, SessionTransaction messages) {
         this.settings = settings;
         this.messages = messages;
+        isolation = settings.definition.getIsolationLevel();
     }
 
     void start() {
@@ -95,31 +97,50 @@ final class ListenerTransaction {
     }
 
     RuntimeException refuseTenant(String work) {
-        return fail(new IllegalStateException(settings.explain(work + " is refused, because the tenant has changed "
-            + "since the first use of the database. Set the tenant first, and look it up in a REQUIRES_NEW method")));
+        return refuse(work + " is refused, because the tenant has changed since the first use of the database. Set the "
+            + "tenant first, and look it up in a REQUIRES_NEW method");
     }
 
-    /** Begins for a service. With a data source that routes lazily, the service may yet set its tenant. */
-    void open(int wanted) {
-        if (isolation == null && !hasBegun()) {
+    /** Returns an exception that rolls back the delivery even if the listener catches it. */
+    RuntimeException refuse(String problem) {
+        return fail(new IllegalStateException(settings.explain(problem)));
+    }
+
+    /** Gives a method at least its isolation level, or fails. A first service may also lower the level. */
+    void requireIsolation(String method, int wanted, boolean mayLower) {
+        if (wanted == isolation) {
+            return;
+        }
+        if (hasBegun()) {
+            if (isAboveCurrent(wanted, database.connection())) {
+                throw refuse(method + " is refused, because the transaction has begun with a lower isolation level. "
+                    + "Put @Transactional with the level that it needs on the listener");
+            }
+        } else if (mayLower || isAboveCurrent(wanted, null)) {
             isolation = wanted;
         }
-        if (!settings.routesLazily) {
-            begin();
+    }
+
+    private boolean isAboveCurrent(int level, Connection inUse) {
+        try {
+            return settings.resolveIsolation(level, inUse) > settings.resolveIsolation(isolation, inUse);
+        } catch (RuntimeException error) {
+            throw fail(error);
         }
     }
 
-    /** Returns the level of the listener, or else of its first service, or else {@code ISOLATION_DEFAULT}. */
-    int declaredIsolation() {
-        int own = settings.definition.getIsolationLevel();
-        return own == TransactionDefinition.ISOLATION_DEFAULT && isolation != null ? isolation : own;
+    void setOrmReadOnly(boolean value) {
+        if (hasBegun() && value != isReadOnly) {
+            database.setOrmReadOnly(value);
+        }
+        isReadOnly = value;
     }
 
     void begin() {
         checkNoFailure();
         if (!hasBegun()) {
             DefaultTransactionDefinition definition = new DefaultTransactionDefinition(settings.definition);
-            definition.setIsolationLevel(declaredIsolation());
+            definition.setIsolationLevel(isolation);
             beginLazily(settings.manager, definition);
         }
     }
@@ -129,11 +150,18 @@ final class ListenerTransaction {
             throw new IllegalStateException("the listener's transaction is suspended, or belongs to another thread");
         }
         try {
+            if (isolation != settings.definition.getIsolationLevel()) {
+                // A later service may need this level, and the pool may have no second connection by then.
+                settings.resolveIsolation(settings.definition.getIsolationLevel(), null);
+            }
             withManagersResources(ThreadState.remove(), () -> beginAndEnlist(manager, definition));
         } catch (RuntimeException error) {
             throw fail(error);
         }
         applyDeadline();
+        if (isReadOnly) {
+            database.setOrmReadOnly(true);
+        }
     }
 
     private void beginAndEnlist(PlatformTransactionManager manager, TransactionDefinition definition) {
@@ -193,7 +221,7 @@ final class ListenerTransaction {
     }
 
     /**
-     * Precedes {@link #open}. The returned call rolls back the database, with the callbacks and sends since the mark,
+     * Precedes a service. The returned call rolls back the database, with the callbacks and sends since the mark,
      * so that the next use begins again. It returns false if the sends could not be undone.
      */
     BooleanSupplier mark() {
@@ -212,7 +240,7 @@ final class ListenerTransaction {
             } finally {
                 isEnding = false;
                 database = null;
-                isolation = null;
+                isolation = settings.definition.getIsolationLevel();
                 lazy.resetRollbackOnly();
                 areSendsUndone = discardSends.getAsBoolean();
             }

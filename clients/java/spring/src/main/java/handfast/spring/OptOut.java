@@ -1,6 +1,5 @@
 package handfast.spring;
 
-import handfast.Transaction;
 import jakarta.jms.JMSException;
 import org.springframework.beans.DirectFieldAccessor;
 import org.springframework.transaction.support.DefaultTransactionStatus;
@@ -16,7 +15,6 @@ final class OptOut {
     private OptOut() { }
 
     static void invoke(Delivery.Listener listener) throws JMSException {
-        Transaction.expectSeparateWork();
         IS_PENDING.set(true);
         try {
             listener.invoke();

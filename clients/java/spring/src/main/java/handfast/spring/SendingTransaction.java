@@ -15,6 +15,7 @@ import org.apache.commons.logging.LogFactory;
 import org.springframework.core.Ordered;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DataSourceUtils;
+import org.springframework.transaction.TransactionStatus;
 import org.springframework.transaction.support.TransactionSynchronization;
 
 /**
@@ -34,15 +35,25 @@ final class SendingTransaction implements OuterTransaction, TransactionSynchroni
     private final List<Prepared> prepared = new ArrayList<>();
     /** A read-only transaction cannot store a marker row. Nor has it other rows, so its sends follow its commit. */
     private final List<Kept> kept = new ArrayList<>();
+    private TransactionStatus status;
     private Object entityManager;
     private volatile boolean hasEnded;
+    private RuntimeException failure;
 
-    /** The entity manager is null without JPA. */
-    SendingTransaction(String resource, DataSource dataSource, boolean isReadOnly, Object entityManager) {
+    /** The status is null if the manager is not followed, and the entity manager also without JPA. */
+    SendingTransaction(String resource, DataSource dataSource, boolean isReadOnly, TransactionStatus status,
+            Object entityManager) {
         this.resource = resource;
         this.dataSource = dataSource;
         this.isReadOnly = isReadOnly;
+        this.status = status;
         this.entityManager = entityManager;
+    }
+
+    /** Spring would not roll back after a {@code TransactionException} from a callback. */
+    static RuntimeException rolledBackBy(Throwable failedSend) {
+        return new IllegalStateException(
+            "the transaction rolls back, because a send has failed: " + failedSend.getMessage(), failedSend);
     }
 
     @Override
@@ -55,6 +66,11 @@ final class SendingTransaction implements OuterTransaction, TransactionSynchroni
         } else if (isReadOnly) {
             kept.add(new Kept(client, queue, message, options));
         } else {
+            HibernateHooks hibernate = DatabaseTransaction.hibernateOf(entityManager);
+            if (hibernate != null && hibernate.flushesAtCommit() && !HibernateHooks.isInCallback()) {
+                // The locks of the changed rows give the messages of two transactions the order of their changes.
+                status.flush();
+            }
             prepared.add(client.within(resource, new JdbcTemplate(dataSource)::execute, tx -> {
                 tx.send(queue, message, options);
                 return new Prepared(client, tx.id());
@@ -65,6 +81,33 @@ final class SendingTransaction implements OuterTransaction, TransactionSynchroni
     @Override
     public boolean isOpen() {
         return !hasEnded;
+    }
+
+    @Override
+    public void fail(Throwable cause) {
+        if (hasEnded || failure != null || !DatabaseTransaction.isOpen(entityManager)) {
+            return;
+        }
+        failure = rolledBackBy(cause);
+        HibernateHooks hibernate = DatabaseTransaction.hibernateOf(entityManager);
+        if (hibernate != null) {
+            // The commit may have begun already, and Hibernate only logs the exception of an interceptor.
+            hibernate.beforeCommit(() -> beforeCommit(isReadOnly));
+        }
+    }
+
+    @Override
+    public void beforeCommit(boolean readOnly) {
+        if (failure != null) {
+            throw failure;
+        }
+    }
+
+    /** Follows Spring's callbacks, whose failed sends {@link #beforeCommit} precedes. */
+    void beforeManagerCommits(Object committing) {
+        if (committing == status) {
+            beforeCommit(isReadOnly);
+        }
     }
 
     @Override
@@ -89,8 +132,9 @@ final class SendingTransaction implements OuterTransaction, TransactionSynchroni
     }
 
     @Override
-    public void afterCompletion(int status) {
+    public void afterCompletion(int outcome) {
         hasEnded = true;
+        status = null;
         entityManager = null;
         prepared.clear();
         kept.clear();

@@ -13,12 +13,12 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 
 /**
  * Follows the services of one delivery: the methods that join the listener's transaction, but would begin their own
- * with another provider. It gives each what one transaction allows, and warns of the rest.
+ * with another provider. It gives each what it declares, or fails the delivery.
  */
 final class Services implements AutoCloseable {
     private static final ThreadLocal<Services> CURRENT = new ThreadLocal<>();
     private static final String AFTER_TENANT =
-        "after the listener has cleared its tenant. Set and clear the tenant only in a ListenerInterceptor";
+        " would run after the listener has cleared its tenant. Set and clear the tenant only in a ListenerInterceptor";
 
     /** {@code undo} is null unless the service has begun the database's transaction. */
     private record Service(String name, TransactionStatus status, BooleanSupplier undo, Runnable endTimeout) { }
@@ -77,76 +77,54 @@ final class Services implements AutoCloseable {
 
     private void checkNewTransaction(TransactionDefinition definition) {
         if (tenantAfterListener != null && tenantAfterListener.equals(transaction.database().currentTenant())) {
-            // The delivery may have committed, so a refusal would lose the work of an event that needs no tenant.
-            settings.warnOnce(nameOf(definition) + " runs " + AFTER_TENANT);
+            throw transaction.refuse(nameOf(definition) + AFTER_TENANT);
         }
         // Inside of the first service, it would wait for the same locks with any provider.
         if (!settings.isTransactional && !hasListenerEnded && !isUndoing && (running == null || running.undo == null)) {
-            settings.warnOnce(nameOf(definition) + " begins a new transaction after other work, which has not "
-                + "committed. It does not see those changes, and hangs if it needs their locks. Call it first, or "
-                + "remove REQUIRES_NEW");
+            throw transaction.refuse(nameOf(definition) + " is refused, because its new transaction would not see the "
+                + "earlier work, which has not committed. Call it first, remove REQUIRES_NEW, or accept that with "
+                + "@Transactional on the listener");
         }
     }
 
     void enter(TransactionStatus status, TransactionDefinition definition) {
-        int isolation = definition.getIsolationLevel();
         if (running == null && !settings.isTransactional
                 && definition.getPropagationBehavior() == TransactionDefinition.PROPAGATION_REQUIRED) {
             begin(nameOf(definition), status, definition);
-        } else if (settings.isTransactional && outermost == null) {
-            outermost = status;
-            if (hasTenantChanged()) {
-                settings.warnOnce(nameOf(definition) + " keeps the tenant of earlier work. Set the tenant first, and "
-                    + "look it up in a REQUIRES_NEW method");
-            }
+            return;
         }
-        if (isolation > settings.definition.getIsolationLevel()) {
-            transaction.open(isolation);
-            int level = transaction.hasBegun() ? transaction.database().isolation() : transaction.declaredIsolation();
-            if (isolation > level) {
-                settings.warnOnce("the isolation level of " + nameOf(definition) + " is ignored, because the "
-                    + "transaction has begun with a lower one. Put that level on the listener");
+        if (settings.isTransactional && outermost == null) {
+            if (hasTenantChanged()) {
+                throw transaction.refuseTenant(nameOf(definition));
             }
+            outermost = status;
+        }
+        if (definition.getIsolationLevel() != TransactionDefinition.ISOLATION_DEFAULT) {
+            transaction.requireIsolation(nameOf(definition), definition.getIsolationLevel(), false);
         }
     }
 
     private void begin(String name, TransactionStatus status, TransactionDefinition definition) {
         BooleanSupplier undo = transaction.hasBegun() || transaction.isRollbackOnly() ? null : transaction.mark();
-        transaction.open(definition.getIsolationLevel());
-        if (!settings.routesLazily && !transaction.database().hasSameTenant()) {
-            throw transaction.refuseTenant(name);
-        }
-        if (undo == null && !transaction.isRollbackOnly()) {
-            if (settings.detachesEntities) {
-                transaction.database().flushOrm();
-                detachEntities(name);
-            } else if (transaction.database().mayHaveEntities()) {
-                settings.warnOnce(name + " shares the entities of earlier work, which may be stale even under a lock. "
-                    + "Set handfast.detach-entities=true, or call setDetachEntities on the container factory");
+        boolean hasLevel = definition.getIsolationLevel() != TransactionDefinition.ISOLATION_DEFAULT;
+        transaction.requireIsolation(name, (hasLevel ? definition : settings.definition).getIsolationLevel(),
+            settings.definition.getIsolationLevel() == TransactionDefinition.ISOLATION_DEFAULT);
+        // With a data source that routes lazily, the service may yet set its tenant.
+        if (!settings.routesLazily) {
+            transaction.begin();
+            if (hasTenantChanged()) {
+                throw transaction.refuseTenant(name);
             }
         }
-        int level = transaction.declaredIsolation();
-        if (definition.getIsolationLevel() == TransactionDefinition.ISOLATION_DEFAULT
-                && level != settings.definition.getIsolationLevel()
-                && level != TransactionDefinition.ISOLATION_SERIALIZABLE) {
-            settings.warnOnce(name + " gets the isolation level of an earlier service, which may be weaker than the "
-                + "default. Put the level that both need on the listener");
-        }
-        if (definition.isReadOnly()) {
-            settings.warnOnce("readOnly of " + name + " is ignored, so " + (settings.detachesEntities
-                ? "its statements can write, and its queries flush changed entities"
-                : "changes to its rows and entities are stored, also after it has returned. If that is intended, make "
-                    + "the listener @Transactional"));
+        if (settings.detachesEntities) {
+            if (undo == null && !transaction.isRollbackOnly()) {
+                transaction.database().flushOrm();
+                transaction.database().detachEntities();
+            }
+            transaction.setOrmReadOnly(definition.isReadOnly());
         }
         running = new Service(name, status, undo, transaction.limit(definition.getTimeout()));
         transaction.setChecksTenant(settings.routesLazily);
-    }
-
-    private void detachEntities(String service) {
-        if (!transaction.database().detachEntities()) {
-            settings.warnOnce("an optimistic lock keeps the entities of " + service + " managed, so they may be "
-                + "stale, and later changes to them are stored. Use a pessimistic lock");
-        }
     }
 
     /** Flushes, so that the service's caller gets the exception for a refused row. */
@@ -168,7 +146,7 @@ final class Services implements AutoCloseable {
                     transaction.database().flushOrm();
                 }
                 if (settings.detachesEntities && transaction.hasBegun()) {
-                    detachEntities(running.name);
+                    transaction.database().detachEntities();
                 }
             } else if (running.undo != null) {
                 throw unexpectedRollback(running);
@@ -224,6 +202,7 @@ final class Services implements AutoCloseable {
         Service service = running;
         running = null;
         service.endTimeout.run();
+        transaction.setOrmReadOnly(false);
         transaction.setChecksTenant(true);
         return service;
     }
@@ -237,12 +216,14 @@ final class Services implements AutoCloseable {
         if (failedLate != null && transaction.isRollbackOnly()) {
             throw cannotGoOn(failedLate, "it has not begun the work at the database");
         }
+        if (hasTenantChanged() && Callbacks.hasOfProgram()) {
+            throw transaction.refuse("its transactional events and callbacks" + AFTER_TENANT);
+        }
     }
 
     private RuntimeException cannotGoOn(String service, String reason) {
-        String problem = "the failure of " + service + " rolls back the whole delivery, because " + reason;
-        settings.warnOnce(problem);
-        return new UnexpectedRollbackException(problem);
+        return new UnexpectedRollbackException(
+            settings.explain("the failure of " + service + " rolls back the whole delivery, because " + reason));
     }
 
     private static RuntimeException unexpectedRollback(Service service) {
@@ -267,9 +248,6 @@ final class Services implements AutoCloseable {
         transaction.setChecksTenant(false);
         if (hasTenantChanged()) {
             tenantAfterListener = transaction.database().currentTenant();
-            if (Callbacks.hasOfProgram()) {
-                settings.warnOnce("transactional events and callbacks run " + AFTER_TENANT);
-            }
         }
     }
 

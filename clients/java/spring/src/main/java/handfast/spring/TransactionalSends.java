@@ -1,38 +1,35 @@
 package handfast.spring;
 
+import handfast.Handfast;
+import handfast.Message;
+import handfast.SendOptions;
 import handfast.jms.HandfastConnectionFactory;
 import handfast.jms.OuterTransaction;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.WeakHashMap;
-import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Supplier;
 import javax.sql.DataSource;
-import org.apache.commons.logging.Log;
-import org.apache.commons.logging.LogFactory;
 import org.springframework.beans.DirectFieldAccessor;
-import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionExecution;
 import org.springframework.transaction.TransactionExecutionListener;
+import org.springframework.transaction.TransactionStatus;
 import org.springframework.transaction.support.AbstractPlatformTransactionManager;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /**
  * Makes JMS sends, such as those of a {@code JmsTemplate}, commit with the calling thread's Spring transaction at one
- * registered database. It needs Spring 6.1 or later.
+ * registered database, and refuses them in any other. It needs Spring 6.1 or later.
  */
 public final class TransactionalSends {
-    private static final Log LOG = LogFactory.getLog(TransactionalSends.class);
-
-    private final AtomicBoolean hasWarned = new AtomicBoolean();
     private final String resource;
     private final Supplier<DataSource> dataSource;
     /**
      * The transactions by their {@code ConnectionHolder}, which Spring unbinds while one is suspended. An entry must
      * outlast the last callback, so it goes with its holder. It is empty for a listener, whose session takes the sends.
      */
-    private final ThreadLocal<Map<Object, Optional<OuterTransaction>>> transactions =
+    private final ThreadLocal<Map<Object, Optional<SendingTransaction>>> transactions =
         ThreadLocal.withInitial(WeakHashMap::new);
 
     /** The data source is that of the database which is registered as {@code resource}. */
@@ -62,8 +59,15 @@ public final class TransactionalSends {
             public void afterBegin(TransactionExecution transaction, Throwable failure) {
                 Object holder = TransactionSynchronizationManager.getResource(dataSource.get());
                 if (failure == null && holder != null && !LazyResources.isLazy(holder)) {
-                    follow(holder, manager);
+                    follow(holder, (TransactionStatus) transaction, DatabaseTransaction.findEntityManager(manager));
                 }
+            }
+
+            @Override
+            public void beforeCommit(TransactionExecution transaction) {
+                Object holder = TransactionSynchronizationManager.getResource(dataSource.get());
+                transactions.get().getOrDefault(holder, Optional.empty())
+                    .ifPresent(followed -> followed.beforeManagerCommits(transaction));
             }
         });
     }
@@ -77,36 +81,48 @@ public final class TransactionalSends {
         boolean isMarked = holder != null
             && Boolean.TRUE.equals(new DirectFieldAccessor(holder).getPropertyValue("transactionActive"));
         if (isMarked) {
-            follow(holder, null);
+            follow(holder, null, null);
         }
         if (transactions.get().containsKey(holder)) {
             return transactions.get().get(holder).orElse(null);
         }
-        boolean isMissed = isMarked || TransactionSynchronizationManager.isActualTransactionActive();
-        if (isMissed && !isOfListener() && !hasWarned.getAndSet(true)) {
-            LOG.warn("A JMS send does not commit with the current Spring transaction. That needs a transaction manager "
-                + "that is a bean, uses the DataSource of " + resource + ", and has synchronization on. This is logged "
-                + "only once", new IllegalStateException("the send was called here"));
-        }
-        return null;
+        // Spring ends the synchronization before afterCompletion, in which the AFTER_COMMIT events run.
+        boolean isMissed = TransactionSynchronizationManager.isActualTransactionActive()
+            ? TransactionSynchronizationManager.isSynchronizationActive() : isMarked;
+        return isMissed && !WithinContainer.isInListenersTransaction() ? new OtherTransaction() : null;
     }
 
-    private static boolean isOfListener() {
-        return WithinContainer.TRANSACTION_NAME.equals(TransactionSynchronizationManager.getCurrentTransactionName());
-    }
-
-    private void follow(Object holder, PlatformTransactionManager manager) {
+    private void follow(Object holder, TransactionStatus status, Object entityManager) {
         if (transactions.get().containsKey(holder) || !TransactionSynchronizationManager.isSynchronizationActive()) {
             return;
         }
-        if (isOfListener()) {
+        if (WithinContainer.isInListenersTransaction()) {
             transactions.get().put(holder, Optional.empty());
             return;
         }
         SendingTransaction transaction = new SendingTransaction(resource, dataSource.get(),
-            TransactionSynchronizationManager.isCurrentTransactionReadOnly(),
-            manager == null ? null : DatabaseTransaction.findEntityManager(manager));
+            TransactionSynchronizationManager.isCurrentTransactionReadOnly(), status, entityManager);
         TransactionSynchronizationManager.registerSynchronization(transaction);
         transactions.get().put(holder, Optional.of(transaction));
+    }
+
+    /** A transaction that no send can join. */
+    private final class OtherTransaction implements OuterTransaction {
+        @Override
+        public void send(Handfast client, String queue, Message message, SendOptions options) {
+            throw new IllegalStateException("a send to " + queue + " cannot commit with the current Spring "
+                + "transaction. That needs a transaction manager that is a bean, uses the DataSource of " + resource
+                + ", and has synchronization on. To send at once, use the bean ImmediateSends");
+        }
+
+        @Override
+        public boolean isOpen() {
+            return true;
+        }
+
+        @Override
+        public void fail(Throwable cause) {
+            // No manager of this transaction is known.
+        }
     }
 }

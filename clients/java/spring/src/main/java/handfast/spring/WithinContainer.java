@@ -14,6 +14,7 @@ import org.springframework.transaction.interceptor.RuleBasedTransactionAttribute
 import org.springframework.transaction.interceptor.TransactionAttribute;
 import org.springframework.transaction.jta.JtaTransactionManager;
 import org.springframework.transaction.support.ResourceTransactionManager;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.ClassUtils;
 import org.springframework.util.StringUtils;
 
@@ -38,6 +39,10 @@ final class WithinContainer extends ListenerContainer {
         this.settings = settings;
     }
 
+    static boolean isInListenersTransaction() {
+        return TRANSACTION_NAME.equals(TransactionSynchronizationManager.getCurrentTransactionName());
+    }
+
     /**
      * Follows the factory's settings. The method and its {@code @Transactional} may be null.
      *
@@ -52,16 +57,23 @@ final class WithinContainer extends ListenerContainer {
         int propagation =
             declared == null ? TransactionDefinition.PROPAGATION_SUPPORTS : declared.getPropagationBehavior();
         if (!isAtomicByDefault) {
-            if (!asksToBeAtomic(declared, propagation, beans)) {
+            if (OPTING_OUT.contains(propagation) || propagation == TransactionDefinition.PROPAGATION_SUPPORTS
+                    && !isOfDatabase(getTransactionManager())) {
                 makePlain();
                 return;
+            }
+            if (declared instanceof RuleBasedTransactionAttribute rules
+                    && rules.getRollbackRules().stream().anyMatch(NoRollbackRuleAttribute.class::isInstance)) {
+                throw refuse("its @Transactional has noRollbackFor, but every exception would roll back");
             }
             setSessionTransacted(true);
         }
         hasOptedOut = OPTING_OUT.contains(propagation);
         if (!hasOptedOut && !JOINING.contains(propagation)) {
-            throw new IllegalStateException(method + " must join the transaction of its message; remove the "
-                + "propagation from its @Transactional, or use NOT_SUPPORTED for at-least-once delivery");
+            throw refuse("its @Transactional must have the default propagation");
+        }
+        if (!hasOptedOut && declared != null && namesOtherManager(declared.getQualifier(), beans)) {
+            throw refuse("its @Transactional names another manager than that of " + settings.resource);
         }
         if (isOfDatabase(getTransactionManager())) {
             // Spring would begin this transaction before the method, and so ignore the settings of its annotation.
@@ -72,29 +84,8 @@ final class WithinContainer extends ListenerContainer {
         }
     }
 
-    /** Warns of a listener that has a transaction, but not one that the message can join. */
-    private boolean asksToBeAtomic(TransactionAttribute declared, int propagation, ListableBeanFactory beans) {
-        PlatformTransactionManager given = getTransactionManager();
-        if (OPTING_OUT.contains(propagation)
-                || propagation == TransactionDefinition.PROPAGATION_SUPPORTS && given == null) {
-            return false;
-        }
-        PlatformTransactionManager manager = given == null ? settings.manager : given;
-        String obstacle;
-        if (!isOfDatabase(manager)) {
-            obstacle = explainRefusal(manager);
-        } else if (!JOINING.contains(propagation)) {
-            obstacle = "its @Transactional must have the default propagation";
-        } else if (declared instanceof RuleBasedTransactionAttribute rules
-                && rules.getRollbackRules().stream().anyMatch(NoRollbackRuleAttribute.class::isInstance)) {
-            obstacle = "its @Transactional has noRollbackFor, but every exception would roll back";
-        } else if (declared != null && namesOtherManager(declared.getQualifier(), beans)) {
-            obstacle = "its @Transactional names another manager than that of " + settings.resource;
-        } else {
-            return true;
-        }
-        logger.warn("The listener of " + getDestinationDescription() + " is not atomic: " + obstacle);
-        return false;
+    private RuntimeException refuse(String problem) {
+        return new IllegalStateException(settings.explain(problem));
     }
 
     private boolean namesOtherManager(String qualifier, ListableBeanFactory beans) {
@@ -119,24 +110,24 @@ final class WithinContainer extends ListenerContainer {
         if (settings.name == null) {
             settings.name = "of " + getDestinationDescription();
         }
-        if (isAtomic() && !settings.isTransactional) {
-            if (!LazyResources.supports(settings.manager, settings.dataSource)) {
-                settings.warnOnce("it begins before the listener can set a tenant, and ignores the settings of "
-                    + "services. Both need a DataSourceTransactionManager or JpaTransactionManager without a wrapper");
-            } else if (!ObservedManagers.isObserved(settings.manager)) {
-                settings.warnOnce("the settings of services are ignored, and the failure of one rolls back everything. "
-                    + "Use a manager from ObservedManagers.observe, of a class that is not final");
-            }
+        boolean isObserved = ObservedManagers.isObserved(settings.manager);
+        String remedy = "a DataSourceTransactionManager or JpaTransactionManager from ObservedManagers.observe, "
+            + "without a wrapper and of a class that is not final";
+        if (isAtomic() && !settings.isTransactional
+                && !(isObserved && LazyResources.supports(settings.manager, settings.dataSource))) {
+            throw refuse("it would ignore the settings and tenants of its services. Make it @Transactional, or use "
+                + remedy + ", with its own DataSource");
         }
-        if (hasOptedOut && !ObservedManagers.isObserved(settings.manager)) {
-            logger.warn("Outside of its services, the listener " + settings.name + " keeps its first connection, and "
-                + "so its first tenant. Use a manager from ObservedManagers.observe, of a class that is not final");
+        if (hasOptedOut && !isObserved) {
+            throw new IllegalStateException("Outside of its services, the listener " + settings.name + " would keep "
+                + "its first connection, and so its first tenant. Use " + remedy);
         }
         super.initialize();
     }
 
-    private boolean isAtomic() {
-        return !hasOptedOut && !isPlain();
+    @Override
+    boolean isAtomic() {
+        return !hasOptedOut && super.isAtomic();
     }
 
     @Override

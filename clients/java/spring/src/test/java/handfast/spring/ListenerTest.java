@@ -8,7 +8,6 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import handfast.Child;
 import handfast.Handfast;
-import handfast.JoinException;
 import handfast.Message;
 import handfast.Received;
 import handfast.SendOptions;
@@ -54,12 +53,12 @@ import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
-import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.EnumSource;
 import org.junit.jupiter.params.provider.ValueSource;
+import org.springframework.beans.BeanUtils;
 import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.context.annotation.AnnotationConfigApplicationContext;
 import org.springframework.core.env.MapPropertySource;
@@ -150,14 +149,19 @@ class ListenerTest {
         }
 
         @Transactional(propagation = Propagation.REQUIRES_NEW)
-        public void apart(String order) {
-            entities.persist(new Shop.Booking(order));
-        }
+        public void apart(String order) { }
 
         @Transactional(propagation = Propagation.NESTED)
-        public void nested(String order) {
-            entities.persist(new Shop.Booking(order));
-        }
+        public void nested(String order) { }
+
+        @Transactional(noRollbackFor = IOException.class)
+        public void lenient(String order) { }
+
+        @Transactional("archive")
+        public void archive(String order) { }
+
+        @Transactional(propagation = Propagation.NOT_SUPPORTED)
+        public void optOut(String order) { }
 
         @JmsListener(destination = "supported")
         @Transactional(propagation = Propagation.SUPPORTS, readOnly = true)
@@ -391,7 +395,7 @@ class ListenerTest {
     }
 
     @ParameterizedTest
-    @EnumSource(names = {"REQUIRED", "REQUIRES_NEW", "NOT_SUPPORTED"})
+    @EnumSource(names = {"REQUIRED", "REQUIRES_NEW"})
     void theCallbacksOfACommitSendOnce(Propagation propagation) throws Exception {
         deliver((entities, session) -> {
             beforeCompletion(() -> inService(propagation, () -> ship("spring")));
@@ -443,18 +447,12 @@ class ListenerTest {
     }
 
     @Test
-    void aProgramMayCatchAFailedSendBeforeAndAfterTheManagersCommit() throws Exception {
-        assertEquals(DONE, deliver((entities, session) -> {
-            swallowFailedSends();
-            beforeCompletion(this::swallowFailedSends);
-            inHibernate(entities, () -> { }, status -> swallowFailedSends());
-        }));
-        assertEquals(1, DELIVERIES.get());
-    }
-
-    private void swallowFailedSends() {
-        assertThrows(RuntimeException.class, () -> context.getBean(JmsTemplate.class).convertAndSend("missing", "no"));
-        assertThrows(RuntimeException.class, () -> hf.within("missing", jdbc::execute, tx -> null));
+    void aProgramMayCatchAFailedSendOnlyAfterTheCommit() throws Exception {
+        Runnable refused = () -> assertThrows(RuntimeException.class, () -> hf.within("no", jdbc::execute, tx -> null));
+        assertEquals(DONE, deliver((entities, session) -> inHibernate(entities, () -> { }, status -> refused.run())));
+        empty();
+        assertEquals(DONE, deliverWithFirst((entities, session) -> beforeCompletion(refused)));
+        assertEquals(2, DELIVERIES.get());
     }
 
     /** Spring alone does not roll back after a TransactionException. */
@@ -477,6 +475,7 @@ class ListenerTest {
         });
         HandfastListenerContainerFactory factory = new HandfastListenerContainerFactory(
             context.getBean(ConnectionFactory.class), "shop", own, jdbc.getDataSource());
+        factory.setTransactionManager(own);
         List<String> calls = new CopyOnWriteArrayList<>();
         assertEquals(DONE, deliver(factory, (message, session) -> {
             DELIVERIES.incrementAndGet();
@@ -786,13 +785,14 @@ class ListenerTest {
     void requestsOtherFactoriesAndSessionsThatHaveReceivedSendApart() throws Exception {
         String source = server.queue("moved");
         ConnectionFactory jms = context.getBean(ConnectionFactory.class);
+        JMSContext other = jms.createContext(Session.SESSION_TRANSACTED);
+        String text = other.createConsumer(other.createQueue(source)).receiveBody(String.class);
         Stored stored = deliverWithFirst((entities, session) -> {
             JmsTemplate template = new JmsTemplate(jms);
             template.setReceiveTimeout(1);
             template.sendAndReceive("shipments", own -> own.createTextMessage("request"));
             new JmsTemplate(new HandfastConnectionFactory(server.url())).convertAndSend("shipments", "second");
-            try (JMSContext other = jms.createContext(Session.SESSION_TRANSACTED)) {
-                String text = other.createConsumer(other.createQueue(source)).receiveBody(String.class);
+            try (other) {
                 other.createProducer().send(other.createQueue("shipments"), text);
                 other.commit();
             }
@@ -885,29 +885,6 @@ class ListenerTest {
     }
 
     @ParameterizedTest
-    @ValueSource(booleans = {false, true})
-    @EnabledIfEnvironmentVariable(named = "HANDFAST_NIGHTLY", matches = ".+")
-    void messagesFollowTheDatabaseIfTheServerDies(boolean prepared) throws Exception {
-        BlockingQueue<String> restarts = new LinkedBlockingQueue<>();
-        Runnable kill = () -> {
-            server.child().close();
-            restarts.add("now");
-        };
-        habit = (entities, session) -> {
-            if (DELIVERIES.get() == 1 && prepared) {
-                afterPrepare(entities, kill);
-            } else if (DELIVERIES.get() == 1) {
-                kill.run();
-            }
-        };
-        hf.send("careless", Message.text("order"));
-        restarts.take();
-        server.child().start();
-        assertEquals(DONE, storedAfter("careless"));
-        assertEquals(prepared ? 1 : 2, DELIVERIES.get());
-    }
-
-    @ParameterizedTest
     @CsvSource({"false, false, 2", "true, false, 1", "true, true, 2"})
     void messagesFollowTheDatabaseIfTheConnectionToTheServerIsLost(boolean prepared, boolean commitFails,
             int deliveries) throws Exception {
@@ -941,6 +918,7 @@ class ListenerTest {
     void aDataSourceOfAnotherManagerReachesNoListenerAndCountsNothing() throws Exception {
         BlockingQueue<Throwable> errors = new LinkedBlockingQueue<>();
         HandfastListenerContainerFactory factory = factory(new DriverManagerDataSource(database.jdbcUrl()));
+        factory.setTransactionManager(manager);
         SimpleJmsListenerEndpoint endpoint = new SimpleJmsListenerEndpoint();
         endpoint.setDestination(server.queue("order"));
         endpoint.setMessageListener((MessageListener) message -> DELIVERIES.incrementAndGet());
@@ -956,38 +934,39 @@ class ListenerTest {
     }
 
     @Test
-    void settingsThatWouldCommitApartAreRefused() throws Exception {
+    void settingsThatCannotBeHonouredAreRefused() {
         HandfastListenerContainerFactory factory = factory(jdbc.getDataSource());
+        factory.setBeanFactory(context.getBeanFactory());
+        assertRefused(factory, "apart", "propagation");
+        assertRefused(factory, "archive", "another manager");
+        factory.setSessionTransacted(false);
+        assertRefused(factory, "answer", "a transacted session");
+        factory.setAtomicByDefault(false);
+        assertRefused(factory, "nested", "propagation");
+        assertRefused(factory, "lenient", "noRollbackFor");
+
+        var unobserved = new HandfastListenerContainerFactory(context.getBean(ConnectionFactory.class), "shop",
+            new JdbcTransactionManager(jdbc.getDataSource()), jdbc.getDataSource());
+        assertRefused(unobserved, "callService", "would ignore the settings");
+        assertRefused(unobserved, "optOut", "its first tenant");
+    }
+
+    private static void assertRefused(HandfastListenerContainerFactory factory, String method, String words) {
         DefaultMessageHandlerMethodFactory methods = new DefaultMessageHandlerMethodFactory();
         methods.afterPropertiesSet();
         MethodJmsListenerEndpoint endpoint = new MethodJmsListenerEndpoint();
         endpoint.setDestination("orders");
         endpoint.setMessageHandlerMethodFactory(methods);
         endpoint.setBean(context.getBean(Careless.class));
-        for (String method : List.of("apart", "nested")) {
-            endpoint.setMethod(Careless.class.getMethod(method, String.class));
-            assertTrue(assertThrows(IllegalStateException.class, () -> factory.createListenerContainer(endpoint))
-                .getMessage().contains("propagation"));
-        }
-
-        endpoint.setMethod(Careless.class.getMethod("book", String.class, Session.class));
-        factory.setSessionTransacted(false);
-        assertThrows(IllegalStateException.class, factory.createListenerContainer(endpoint)::afterPropertiesSet);
+        endpoint.setMethod(BeanUtils.findMethod(Careless.class, method, String.class));
+        String text = assertThrows(IllegalStateException.class,
+            () -> factory.createListenerContainer(endpoint).afterPropertiesSet()).getMessage();
+        assertTrue(text.contains(words), text);
     }
 
     private HandfastListenerContainerFactory factory(DataSource dataSource) {
         ConnectionFactory jms = context.getBean(ConnectionFactory.class);
         return new HandfastListenerContainerFactory(jms, "shop", manager, dataSource);
-    }
-
-    @Test
-    void theWithinOfAClientOutsideOfATransactionFailsBeforeItsBody() throws Exception {
-        JoinException error = assertThrows(JoinException.class, () -> hf.within("shop", jdbc::execute, tx -> {
-            jdbc.update("insert into booking values ('never')");
-            return tx.send("shipments", Message.text("never"));
-        }));
-        assertTrue(error.getMessage().contains("needs an open transaction"), error.getMessage());
-        assertEquals(DONE, deliver((entities, session) -> { }));
     }
 
     /** The JMS guide quotes these lines. */

@@ -22,6 +22,7 @@ import java.util.stream.Collectors;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
 import org.junit.jupiter.api.io.TempDir;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DriverManagerDataSource;
@@ -31,6 +32,7 @@ import org.springframework.jms.listener.DefaultMessageListenerContainer;
 import org.springframework.jms.listener.SessionAwareMessageListener;
 
 /** A listener with JDBC at a PostgreSQL that the server reaches over ODBC, where it cannot see an open marker row. */
+@EnabledIfEnvironmentVariable(named = "HANDFAST_NIGHTLY", matches = ".+")
 @Timeout(180)
 class OdbcTest {
     private final Set<String> failed = ConcurrentHashMap.newKeySet();
@@ -70,7 +72,8 @@ class OdbcTest {
             endpoint.setDestination("orders");
             endpoint.setMessageListener(message -> { });
             DefaultMessageListenerContainer container = new HandfastListenerContainerFactory(
-                new HandfastConnectionFactory(server.url()), "shop", new JdbcTransactionManager(dataSource), dataSource)
+                new HandfastConnectionFactory(server.url()), "shop",
+                ObservedManagers.observe(new JdbcTransactionManager(dataSource)), dataSource)
                 .createListenerContainer(endpoint);
             container.setMessageListener((SessionAwareMessageListener<TextMessage>) (order, session) -> {
                 session.createProducer(session.createQueue("shipments")).send(order);

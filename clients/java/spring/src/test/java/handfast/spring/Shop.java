@@ -109,6 +109,6 @@ class Shop {
 
     @Bean
     PlatformTransactionManager transactionManager(EntityManagerFactory entityManagerFactory) {
-        return new JpaTransactionManager(entityManagerFactory);
+        return ObservedManagers.observe(new JpaTransactionManager(entityManagerFactory));
     }
 }
