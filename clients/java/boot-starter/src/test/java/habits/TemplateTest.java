@@ -95,6 +95,18 @@ class TemplateTest extends WithHabits {
     }
 
     @Test
+    void aDuplicateIdDropsItsMessageAndFailsNoTransaction() throws Exception {
+        Habits.habit = order -> jms.convertAndSend("shipments", order, message -> {
+            message.setStringProperty("_AMQ_DUPL_ID", "order 7");
+            return message;
+        });
+        List.of("desk", "sofa").forEach(order -> in(Propagation.REQUIRED, () -> Habits.habit.accept(order)));
+        jms.convertAndSend("orders", "lamp");
+        handfast.drain();
+        assertEquals(List.of("desk"), handfast.texts("shipments"));
+    }
+
+    @Test
     void entitiesAreFlushedBeforeASend() throws Exception {
         in(Propagation.REQUIRED, () -> {
             entities.persist(new Habits.Booking("lamp", () -> ship("flushed")));

@@ -3,6 +3,7 @@ package moved;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
+import handfast.Child;
 import handfast.junit.HandfastFixture;
 import jakarta.jms.ConnectionFactory;
 import jakarta.jms.JMSException;
@@ -218,5 +219,15 @@ class AtomicByChoiceTest extends WithPostgres {
         book("sofa", Propagation.REQUIRED, false);
         book("lamp", Propagation.REQUIRED, true);
         assertStored(List.of("lamp"), List.of("desk", "lamp"));
+    }
+
+    @Test
+    void anExpiredMessageIsNoDeadLetter() throws Exception {
+        jms = new JmsTemplate(jms.getConnectionFactory());
+        jms.setExplicitQosEnabled(true);
+        jms.setTimeToLive(1);
+        jms.convertAndSend("shipments", "late");
+        Child.eventually("it has expired", () -> handfast.client().queue("shipments").messages() == 0);
+        assertEquals(List.of(), handfast.texts("dead-letter"));
     }
 }

@@ -60,6 +60,7 @@ public class HandfastAutoConfiguration {
         factory.setUrl(properties.server());
         factory.setKey(properties.key());
         factory.setTrustedPackages(properties.trustedPackages());
+        factory.setDropExpired(properties.dropExpired());
         return factory;
     }
 

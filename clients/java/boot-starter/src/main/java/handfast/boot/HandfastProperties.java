@@ -18,18 +18,21 @@ import org.springframework.util.StringUtils;
  * @param detachEntities whether JPA's entities are detached between the services of a listener
  * @param atomicByDefault whether listeners without {@code @Transactional} are atomic, and sends outside of atomic
  *     listeners join their transaction
+ * @param dropExpired whether sent messages are dropped at their time to live, and not dead-lettered. The default is
+ *     the opposite of {@code atomicByDefault}, because Artemis keeps them out of its dead-letter queue
  */
 @ConfigurationProperties(prefix = "handfast", ignoreUnknownFields = false)
 public record HandfastProperties(String server, String key, String resource, String definitions,
         List<String> trustedPackages, Duration listenerTimeout, @DefaultValue("true") boolean detachEntities,
-        @DefaultValue("true") boolean atomicByDefault) {
-    /** Replaces each empty text by null. */
+        @DefaultValue("true") boolean atomicByDefault, Boolean dropExpired) {
+    /** Replaces each empty text by null, and applies the defaults. */
     public HandfastProperties {
         server = textOrNull(server);
         key = textOrNull(key);
         resource = textOrNull(resource);
         definitions = textOrNull(definitions);
         trustedPackages = trustedPackages == null ? List.of() : trustedPackages;
+        dropExpired = dropExpired == null ? !atomicByDefault : dropExpired;
     }
 
     static String textOrNull(String value) {
