@@ -1,5 +1,6 @@
 """Tests the backend for `django.tasks` with a server and real databases."""
 
+import asyncio
 import contextlib
 import importlib
 import json
@@ -27,7 +28,7 @@ from django.tasks import TaskContext, TaskResult, default_task_backend, signals
 from django.tasks.exceptions import InvalidTask, TaskResultDoesNotExist
 from django.test.utils import CaptureQueriesContext
 from django.utils import timezone, translation
-from private_servers import Handfast, free_port
+from private_servers import IS_NIGHTLY, Handfast, free_port
 from server_fixtures import Registered
 from stored import Database, eventually
 from tasks_shop import settings as project
@@ -57,8 +58,10 @@ from handfast.django_tasks.models import OutboxRow, Result  # noqa: E402
 urlpatterns: list[object] = []
 
 EACH_DATABASE = pytest.mark.parametrize("shop", ["postgres", "mariadb", "sqlite"], indirect=True)
+EACH_DATABASE_AT_NIGHT = EACH_DATABASE if IS_NIGHTLY else pytest.mark.usefixtures("shop")
 WITH_OUTBOX = pytest.mark.usefixtures("outbox")
 EITHER_WAY = pytest.mark.usefixtures("_either_way")
+ZONES = [(kind, each == (kind != "mariadb")) for kind in ("postgres", "mariadb", "sqlite") for each in (True, False)]
 AS_BEFORE = {"ATOMIC": False, "MAX_ATTEMPTS": 1, "QUEUE_OPTIONS": {}}
 
 
@@ -91,6 +94,9 @@ def shop(
     request: pytest.FixtureRequest, server: Handfast, registered: Registered, monkeypatch: pytest.MonkeyPatch
 ) -> Iterator[Database]:
     monkeypatch.setenv("HANDFAST_SERVER", server.url)
+    monkeypatch.setattr("handfast.worker.WAIT", 0.1)
+    monkeypatch.setattr("handfast.worker.WAIT_UNTIL_EMPTY", 0.1)
+    monkeypatch.setattr("handfast.django_tasks._leases.WAIT", 0.02)
     shop = registered(getattr(request, "param", "postgres"), 1)
     with connected("default", shop), options(RESOURCE=shop.name, PREFIX=f"{uuid.uuid4()}."):
         yield shop
@@ -104,7 +110,7 @@ def outbox(shop: Database, server: Handfast) -> Iterator[None]:
     server.add(shop.name, "--database", shop.url(), "--no-outbox")
 
 
-@pytest.fixture(params=["direct", "outbox"])
+@pytest.fixture(params=["direct", "outbox"] if IS_NIGHTLY else ["outbox"])
 def _either_way(request: pytest.FixtureRequest, shop: Database) -> None:
     if request.param == "outbox":
         request.getfixturevalue("outbox")
@@ -138,9 +144,8 @@ def write_and_fail(_: TaskContext) -> None:
     raise KeyError("no such article")
 
 
-@EACH_DATABASE
 @EITHER_WAY
-@pytest.mark.parametrize("has_zones", [True, False])
+@pytest.mark.parametrize(("shop", "has_zones"), ZONES if IS_NIGHTLY else ZONES[::2], indirect=["shop"])
 def test_a_task_runs_and_keeps_its_result(shop: Database, has_zones: bool) -> None:
     value = {"z": ["\0é😀", 1.5, 1 << 70], "a": None}
     with test.override_settings(USE_TZ=has_zones):
@@ -156,7 +161,8 @@ def test_a_task_runs_and_keeps_its_result(shop: Database, has_zones: bool) -> No
             book.get_result(missing)
 
 
-@EACH_DATABASE
+@EACH_DATABASE_AT_NIGHT
+@pytest.mark.parametrize("_either_way", ["direct", "outbox"], indirect=True)
 @EITHER_WAY
 def test_an_enqueue_commits_with_its_request(shop: Database, monkeypatch: pytest.MonkeyPatch) -> None:
     def view(_: object, article: str) -> Any:
@@ -199,7 +205,7 @@ def test_other_tasks_pass_one_that_waits_for_its_retry() -> None:
     assert (later.status, postponed.is_finished) == ("SUCCESSFUL", False)
 
 
-@EACH_DATABASE
+@EACH_DATABASE_AT_NIGHT
 @EITHER_WAY
 def test_a_failure_is_undone_and_retried_until_it_is_a_dead_letter(shop: Database, hf: handfast.Handfast) -> None:
     def note(task_result: TaskResult, **_: object) -> None:
@@ -237,7 +243,7 @@ def test_a_failure_that_is_stored_after_its_retry_keeps_the_success(monkeypatch:
     assert (summary(result), result.return_value) == (("SUCCESSFUL", 2, [KeyError]), 2)
 
 
-@EACH_DATABASE
+@EACH_DATABASE_AT_NIGHT
 @EITHER_WAY
 def test_a_dead_letter_that_no_worker_has_recorded_reads_as_failed(hf: handfast.Handfast) -> None:
     queue, result = queue_with(hf, failures=1), book.enqueue("lamp")
@@ -303,7 +309,7 @@ def test_each_exception_ends_a_task_that_runs_as_before(shop: Database, hf: hand
 
 
 def test_a_task_that_runs_as_before_is_not_ended_before_its_start(monkeypatch: pytest.MonkeyPatch) -> None:
-    def fail_once(row: Result, using: str) -> Result:
+    def fail_once(*_: object) -> None:
         monkeypatch.setattr(Result, "locked", locked)
         raise db.OperationalError("the database is down")
 
@@ -314,14 +320,27 @@ def test_a_task_that_runs_as_before_is_not_ended_before_its_start(monkeypatch: p
     assert summary(result) == ("SUCCESSFUL", 2, [db.OperationalError])
 
 
+def test_a_result_waits_for_its_database(shop: Database) -> None:
+    def job(_: TaskContext) -> None:
+        db.connection.close()
+        db.connection.settings_dict["PORT"] = free_port()
+        threading.Timer(0.2, db.connection.settings_dict.update, kwargs={"PORT": shop.port}).start()
+
+    script[:] = [job]
+    result = scripted.enqueue()
+    with options(**AS_BEFORE), finished() as seen, running():
+        eventually(lambda: seen)
+    assert summary(result) == ("SUCCESSFUL", 1, [])
+
+
 def test_a_crash_repeats_a_task_that_runs_as_before(shop: Database, hf: handfast.Handfast) -> None:
     queue, result = queue_with(hf, failures=20), book.enqueue("lamp")
     with pytest.raises(MemoryError), hf.transaction() as tx:
         tx.receive(queue)
-        Result.objects.update(status="RUNNING", worker_ids='["crashed"]')
+        Result.objects.update(status="RUNNING", worker_ids='["crashed"]', lease=0)
         raise MemoryError
-    with options(**AS_BEFORE):
-        work()
+    with options(**AS_BEFORE), finished() as seen, running():
+        eventually(lambda: seen)
         assert default_task_backend._options.of("default").timeout == 24 * 3600
     assert (summary(result), shop.bodies()) == (("SUCCESSFUL", 2, []), ["lamp"])
 
@@ -347,6 +366,116 @@ def test_a_task_that_has_ended_is_not_repeated_after_a_restart(
     assert (summary(result), shop.bodies(), seen) == (expected, ["lamp", "next"], [expected[0], "SUCCESSFUL"])
     with handfast.Handfast(server.url) as again:
         assert not again.peek(queue)
+
+
+@contextlib.contextmanager
+def blocked_task(hf: handfast.Handfast) -> Iterator[TaskResult]:
+    """A task that two workers could run, and that goes on until the end of the block. It must run once."""
+    may_end = threading.Event()
+    script[:] = [lambda _: may_end.wait(60)] * 2
+    queue, result = queue_with(hf, failures=20), scripted.enqueue()
+    with running(), running():
+        eventually(lambda: len(script) == 1)
+        try:
+            yield result
+        finally:
+            may_end.set()
+        eventually(lambda: not hf.queue(queue).messages and summary(result)[0] == "SUCCESSFUL")
+
+
+@EACH_DATABASE
+def test_a_living_task_keeps_its_lease(
+    shop: Database, server: Handfast, hf: handfast.Handfast, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("handfast.django_tasks._leases.RENEWAL", 0.3)
+    monkeypatch.setattr("handfast.django_tasks._leases.WAITS_MAX", 10_000)
+    with options(**AS_BEFORE), blocked_task(hf) as result:
+        server.kill()
+        server.start()
+        eventually(lambda: Result.objects.get().lease)
+        Result.objects.update(lease=5_000)
+        eventually(lambda: Result.objects.get().lease < 5_000)
+    assert (summary(result), len(script)) == (("SUCCESSFUL", 1, []), 1)
+
+
+def test_a_timeout_does_not_repeat_a_task_with_one_attempt(
+    hf: handfast.Handfast, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("handfast.django_tasks._leases.WAITS_MAX", 10_000)
+    once = {scripted.module_path: {"ATOMIC": False, "MAX_ATTEMPTS": 1}}
+    with options(TASK_OPTIONS=once, TIMEOUT=0.5), blocked_task(hf):
+        eventually(lambda: Result.objects.get().lease)
+    assert len(script) == 1
+
+
+def test_a_living_atomic_task_keeps_its_result_locked(server: Handfast, hf: handfast.Handfast) -> None:
+    waiting = "select from pg_stat_activity where wait_event_type = 'Lock' and query like '%tasks_result%'"
+    with blocked_task(hf), db.connection.cursor() as cursor:
+        server.kill()
+        server.start()
+        eventually(lambda: cursor.execute(waiting).rowcount)
+        assert len(script) == 1
+
+
+def test_tasks_that_run_as_before_share_the_main_thread() -> None:
+    def job(_: TaskContext) -> bool:
+        return threading.current_thread() is threading.main_thread() and not asyncio.get_event_loop().is_running()
+
+    script[:] = [job] * 3
+    results = [scripted.using(queue_name=each).enqueue() for each in ("default", "long")]
+    with options(**AS_BEFORE, TASK_OPTIONS={scripted.module_path: {"ATOMIC": True}}):
+        work(*results)
+    with options(**AS_BEFORE, CONCURRENCY=1):
+        work(threaded := scripted.enqueue())
+    assert [each.return_value for each in (*results, threaded)] == [True, True, False]
+
+
+@EACH_DATABASE
+@pytest.mark.parametrize("queue", ["default", "long"] if IS_NIGHTLY else ["long"])
+def test_a_task_whose_result_was_deleted_does_not_run(shop: Database, hf: handfast.Handfast, queue: str) -> None:
+    name = queue_with(hf, 20, queue)
+    book.using(queue_name=queue).enqueue("never")
+    importlib.import_module("tasks_shop.reports").report.using(queue_name=queue).enqueue()
+    del sys.modules["tasks_shop.reports"]
+    Result.objects.all().delete()
+    work()
+    assert (shop.bodies(), Result.objects.count(), hf.queue(name).messages) == ([], 0, 0)
+
+
+@EACH_DATABASE
+@EITHER_WAY
+def test_a_due_task_without_a_message_is_sent_again_and_runs_once(
+    shop: Database, server: Handfast, hf: handfast.Handfast, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("handfast.django_tasks._resending.IN_TRANSIT", 0)
+    queue, away, script[:] = queue_with(hf, failures=1), queue_with(hf, 1, "away"), [raising(KeyError())]
+    lost, failing, ended = book.enqueue("lost"), scripted.enqueue(), book.enqueue("never")
+    Result.objects.filter(pk=ended.id).update(worker_ids='["whose dead letter was discarded"]')
+    eventually(lambda: hf.queue(queue).messages == 3)
+    server.run("queue", "move", queue, away)
+    later = book.using(run_after=timezone.now() + timedelta(days=1)).enqueue("later")
+    Result.objects.filter(pk=later.id).update(run_after=None)  # As for a long retry delay.
+    work()
+    server.run("queue", "move", away, queue)
+    work()
+    assert list(map(summary, (lost, failing))) == [("SUCCESSFUL", 1, []), ("FAILED", 1, [KeyError])]
+    assert list(map(summary, (ended, later))) == [("FAILED", 1, [DeadLettered]), ("READY", 0, [])]
+    assert (shop.bodies(), hf.queue(queue).messages) == (["lost"], 0)
+
+
+def test_tasks_from_before_the_migration_run_by_their_messages_alone(shop: Database, hf: handfast.Handfast) -> None:
+    call_command("migrate", "handfast_tasks", "0002", verbosity=0)
+    body = json.dumps({"task": book.module_path, "args": ["lamp"], "kwargs": {}, "priority": 0})
+    waiting = hf.send(queue_with(hf, failures=1), body)
+    for each in (waiting, "purged"):
+        values = f"'{each}', '{body}', 'default', 'default', null, false, 'READY', now(), null, null, null"
+        shop.run(f"insert into handfast_tasks_result values ({values}, 'null', '[]', '[]')")
+    call_command("migrate", verbosity=0)
+    work()
+    assert ([book.get_result(each).status for each in (waiting, "purged")], shop.bodies()) == (
+        ["SUCCESSFUL", "READY"],
+        ["lamp"],
+    )
 
 
 @contextlib.contextmanager
@@ -414,11 +543,20 @@ def test_an_atomic_task_uses_no_attempt_for_an_outage(hf: handfast.Handfast) -> 
     assert "MAX_ATTEMPTS" in str(hf.dead_letter(result.id).dead_letter)
 
 
-def test_a_task_that_is_not_atomic_joins_no_group(hf: handfast.Handfast) -> None:
-    result = book.using(queue_name="bulk").enqueue("never")
+@WITH_OUTBOX
+def test_an_enqueue_refuses_what_cannot_run(hf: handfast.Handfast) -> None:
+    with pytest.raises(InvalidTask, match="400 days"):
+        book.using(run_after=timezone.now() + timedelta(401)).enqueue("never")
+    with pytest.raises(InvalidTask, match="not declared"):
+        django.tasks.task(insert).enqueue("never")
+    with options(PREFIX="a,"), pytest.raises(InvalidTask, match="name of a queue"):
+        book.enqueue("never")
+    grouped = book.using(queue_name="bulk").enqueue("never")
     with options(TASK_OPTIONS={book.module_path: {"ATOMIC": False}}):
+        with pytest.raises(InvalidTask, match="COMMIT_EVERY must be 1"):
+            grouped.task.enqueue("never")
         work()
-    assert "COMMIT_EVERY must be 1" in str(hf.dead_letter(result.id).dead_letter)
+    assert "COMMIT_EVERY must be 1" in str(hf.dead_letter(grouped.id).dead_letter)
 
 
 @pytest.mark.parametrize("queue", ["default", "bulk"])
@@ -537,6 +675,7 @@ def test_only_declared_tasks_are_called(shop: Database, hf: handfast.Handfast) -
         "task must be str": {},
         "args must be list": {"task": task, "args": "x"},
         "priority must be from": {"task": task, "priority": 101},
+        "result must be": {"task": task, "result": 1},
         "not declared with @task": {"task": "tasks_shop.tasks.insert", "args": ["never"]},
         "has imported": {"task": "this.s"},
     }
@@ -577,13 +716,22 @@ def test_values_that_are_not_json_are_refused() -> None:
 
 def test_a_backend_follows_its_own_database(shop: Database, registered: Registered) -> None:
     other = registered("sqlite", 1)
+    script[:] = [lambda _: insert("never"), handfast.django.outside_handler()(lambda _: insert("lamp"))]
     with connected("other", other), options(DATABASE="other", RESOURCE=other.name):
-        for body in ("never", "lamp"):
+        for is_undone in (True, False):
             with transaction.atomic("other"):
-                result = book.enqueue(body)
-                transaction.set_rollback(body == "never", "other")
-        work(result)
-    assert (result.status, shop.bodies()) == ("SUCCESSFUL", ["lamp"])
+                result = scripted.enqueue()
+                transaction.set_rollback(is_undone, "other")
+        work()
+        assert (summary(result), shop.bodies()) == (("SUCCESSFUL", 2, [handfast.JoinError]), ["lamp"])
+
+
+def test_an_atomic_task_reads_where_it_writes() -> None:
+    script[:] = [lambda _: Result.objects.all().db] * 2
+    results = [scripted.using(queue_name=each).enqueue() for each in ("default", "long")]
+    with test.override_settings(DATABASE_ROUTERS=[SimpleNamespace(db_for_read=lambda *_, **__: "other")]):
+        work(*results)
+    assert [each.return_value for each in results] == ["default", "other"]
 
 
 @contextlib.contextmanager
@@ -613,19 +761,22 @@ def test_a_task_that_is_not_atomic_has_the_session_of_its_hook(shop: Database) -
     assert shop.bodies() == ["acme"]
 
 
-@EACH_DATABASE
-def test_old_results_are_pruned(shop: Database) -> None:
-    book.enqueue("finished")
+@EACH_DATABASE_AT_NIGHT
+def test_old_results_are_pruned_with_their_dead_letters(shop: Database, hf: handfast.Handfast) -> None:
+    queue_with(hf, failures=1)
+    _, failed = book.enqueue("finished"), book.enqueue("bad")
     work()
     book.using(run_after=timezone.now() + timedelta(days=1)).enqueue("later")
-    waiting = book.enqueue("waiting")
-    for flags, count in ([], 0), (["--days=0"], 1), (["--days=0", "--unfinished"], 1):
+    book.enqueue("waiting")
+    for flags, count in ([], 0), (["--days=0"], 2), (["--days=0", "--unfinished"], 1):
         assert call_command("handfast_prune", *flags) == f"Results deleted: {count}"
-    work(waiting)
-    assert (waiting.status, shop.bodies()) == ("SUCCESSFUL", ["finished", "waiting"])
+    work()
+    assert shop.bodies() == ["finished"]
+    with pytest.raises(handfast.Refused):
+        hf.dead_letter(failed.id)
 
 
-@EACH_DATABASE
+@EACH_DATABASE_AT_NIGHT
 @WITH_OUTBOX
 def test_the_outbox_needs_no_server(shop: Database, monkeypatch: pytest.MonkeyPatch) -> None:
     def migrate(*_: object) -> None:
@@ -697,18 +848,12 @@ def test_a_transaction_of_handfast_sends_without_the_outbox(shop: Database, hf: 
 
 
 @WITH_OUTBOX
-def test_a_row_that_its_queue_refuses_reads_as_failed(hf: handfast.Handfast) -> None:
-    hf.set_queue(queue := queue_with(hf, failures=1), max_body="1KiB")
-    large, late = book.enqueue("lamp", "x" * 2000), book.using(run_after=timezone.now() + timedelta(500)).enqueue("")
-    work()
-    assert summary(large) == summary(late) == ("FAILED", 0, [DeadLettered])
-    hf.set_queue(queue, max_body="1MiB")
-    hf.return_dead_letters([large.id])
-    work()
-    assert summary(large) == ("SUCCESSFUL", 1, [DeadLettered])
+def test_the_arguments_can_exceed_a_message() -> None:
+    work(large := book.enqueue("lamp", "x" * 5_000_000))
+    assert len(large.return_value) == 5_000_000
 
 
-@EACH_DATABASE
+@EACH_DATABASE_AT_NIGHT
 @WITH_OUTBOX
 def test_only_a_row_names_its_result(shop: Database, hf: handfast.Handfast) -> None:
     queue, call = queue_with(hf, failures=1), json.dumps({"task": book.module_path, "args": ["lamp"]})
@@ -717,6 +862,7 @@ def test_only_a_row_names_its_result(shop: Database, hf: handfast.Handfast) -> N
     with options(OUTBOX=False):
         by_message = later.enqueue("later")
     sent = hf.send(queue, handfast.Message(call, headers={"handfast-outbox-id": by_row.id}))
+    hf.send(queue, json.dumps({"task": book.module_path, "result": by_row.id}))
     shop.run(
         f"insert into handfast_outbox (queue, body) values ('{queue}', '{call}')",
         f"insert into handfast_outbox (id, queue, body) values ('{by_message.id}', '{queue}', '{call}')",
@@ -724,15 +870,6 @@ def test_only_a_row_names_its_result(shop: Database, hf: handfast.Handfast) -> N
     work()
     assert summary(by_row) == summary(by_message) == ("READY", 0, [])
     assert (book.get_result(sent).status, Result.objects.filter(status="SUCCESSFUL").count()) == ("SUCCESSFUL", 3)
-
-
-@WITH_OUTBOX
-def test_a_worker_without_the_option_keeps_the_id_of_a_result(hf: handfast.Handfast) -> None:
-    queue, result = queue_with(hf, failures=1), book.enqueue("lamp")
-    assert hf.peek(queue, wait=60)
-    with options(OUTBOX=False):
-        work()
-    assert summary(result) == ("SUCCESSFUL", 1, [])
 
 
 @EACH_DATABASE
@@ -749,7 +886,7 @@ def test_a_worker_names_the_command_that_drains_the_table(shop: Database, server
     assert result.status == "SUCCESSFUL"
 
 
-@EACH_DATABASE
+@EACH_DATABASE_AT_NIGHT
 @WITH_OUTBOX
 def test_a_worker_refuses_the_outbox_of_another_database(shop: Database, registered: Registered) -> None:
     with connected("other", registered(shop.kind, 2)), options(DATABASE="other"), pytest.raises(CommandError):
@@ -777,7 +914,7 @@ def test_a_test_server_drains_the_outbox(tmp_path: Path) -> None:
 @EACH_DATABASE
 def test_the_migration_keeps_an_existing_outbox_and_its_rows(shop: Database) -> None:
     shop.run("insert into handfast_outbox (queue, body) values ('orders', 'lamp')")
-    for target in ("0001", "0002"):
+    for target in ("0001", "0003"):
         call_command("migrate", "handfast_tasks", target, verbosity=0)
         assert [each.body for each in OutboxRow.objects.all()] == ["lamp"]
     assert "CREATE TABLE" in call_command("sqlmigrate", "handfast_tasks", "0002")
@@ -798,26 +935,6 @@ def test_sqlite_needs_immediate_transactions(shop: Database, monkeypatch: pytest
 def warnings(**changes: object) -> list[str]:
     with options(**changes):
         return [each.id for each in default_task_backend.check()]
-
-
-def test_a_task_with_one_attempt_needs_a_timeout_of_its_queue() -> None:
-    once = {book.module_path: {"ATOMIC": False, "MAX_ATTEMPTS": 1}}
-    assert warnings(TASK_OPTIONS=once) == ["handfast.W003"]
-    assert warnings(TASK_OPTIONS=once, TIMEOUT=600) == warnings(**AS_BEFORE, TASK_OPTIONS=once) == []
-
-
-def test_a_router_that_reads_elsewhere_is_reported() -> None:
-    def routed(read: Callable[[], str], write: str = "default", /, **changes: object) -> list[str]:
-        router = SimpleNamespace(db_for_read=lambda _: read(), db_for_write=lambda _: write)
-        apps = [*project.INSTALLED_APPS, "django.contrib.contenttypes"]
-        with test.override_settings(DATABASE_ROUTERS=[router], INSTALLED_APPS=apps):
-            return warnings(**changes)
-
-    assert routed(lambda: "other") == ["handfast.W002"]
-    assert routed(lambda: "other", **AS_BEFORE) == routed(lambda: "other", "other") == []
-    assert routed(lambda: "default" if db.connection.in_atomic_block else "other") == []
-    assert routed(lambda: threading.local().tenant) == []
-    assert not db.connection.in_atomic_block
 
 
 def test_wrong_settings_and_arguments_are_named(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -163,8 +163,6 @@ def send_in_savepoints(tx: handfast.Transaction, queue: str) -> list[str]:
         tx.send(queue, "1")
         with rolled_back(), transaction.atomic():
             tx.send_many(queue, ["released", "large" * 100_000])
-        with pytest.raises(handfast.QueueNotFound), transaction.atomic():
-            tx.send("missing", "refused")
     savepoint = transaction.savepoint_create()
     tx.send(queue, "without a block")
     transaction.savepoint_rollback(savepoint)

@@ -91,17 +91,48 @@ def test_a_lost_connection_that_has_not_joined_is_replaced(
     proxy.lose_request = b"booking"
     hf.send(orders, "order")
 
+    @handfast.django.outside_handler()
     def handle(_: Transaction, order: Received) -> None:
         book(order.text)
 
     async def handle_async(_: AsyncTransaction, order: Received) -> None:
-        await sync_to_async(book)(order.text)
+        with handfast.django.outside_handler():
+            await sync_to_async(book)(order.text)
         await sync_to_async(forget_connection)()
 
     worker.handler(orders)(handle_async if is_async else handle)
     with configured(shop, PORT=proxy.port):
         worker.run(until_empty=True)
     assert (shop.bodies(), left(hf, orders)) == (["order"], [])
+
+
+def test_a_write_beside_the_transaction_fails_the_handler(
+    server: Handfast, hf: handfast.Handfast, databases: Databases
+) -> None:
+    shop, other, dead, worker = databases("postgres"), databases("sqlite"), new_queue(hf), Worker(server.url)
+    orders = new_queue(hf, dead_letter=dead, max_failures=1)
+    statements = {
+        "before": "/* a comment */ INSERT INTO booking VALUES ('never')",
+        "nested": "with gone as (delete from booking returning 1) select * from gone",
+        "reads": "with inserted as (select * from booking for update) select * from inserted",
+    }
+    hf.send_many(orders, [*statements, "routed", "long job"])
+
+    @worker.handler(orders)
+    def handle(tx: Transaction, order: Received) -> None:
+        with contextlib.suppress(handfast.JoinError), db.connection.cursor() as cursor:
+            cursor.execute(statements.get(order.text, "select 1"))
+        if order.text == "long job":
+            with handfast.django.outside_handler():
+                book("progress")
+        tx.join(shop.name, db.connection)
+        with transaction.atomic("other"):
+            book(order.text, "other" if order.text == "routed" else "default")
+
+    with configured(shop), configured(other, "other"):
+        worker.run(until_empty=True)
+    assert (shop.bodies(), other.bodies()) == (["long job", "progress", "reads"], [])
+    assert left(hf, dead) == ["before", "nested", "routed"]
 
 
 def test_more_threads_than_pooled_connections(server: Handfast, hf: handfast.Handfast, databases: Databases) -> None:

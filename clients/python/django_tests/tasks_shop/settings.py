@@ -7,6 +7,10 @@ TASKS: dict[str, Any] = {
     "default": {
         "BACKEND": "handfast.django_tasks.HandfastBackend",
         "QUEUES": ["default", "long", "bulk"],
-        "OPTIONS": {"RESOURCE": "shop", "QUEUE_OPTIONS": {"long": {"ATOMIC": False}, "bulk": {"COMMIT_EVERY": 32}}},
+        "OPTIONS": {
+            "RESOURCE": "shop",
+            "OUTBOX": False,
+            "QUEUE_OPTIONS": {"long": {"ATOMIC": False}, "bulk": {"COMMIT_EVERY": 32}},
+        },
     }
 }

@@ -23,7 +23,7 @@ from ._orms._django import Enclosed, joined
 from ._work import Work, handled
 from .errors import JoinError
 
-__all__ = ["atomic"]
+__all__ = ["atomic", "outside_handler"]
 
 
 @functools.cache
@@ -51,6 +51,19 @@ def _join_handler(resource: str, connection: Any) -> None:
         text = f"Django's connection {connection.alias!r} cannot join the handler's transaction inside an atomic block"
         raise JoinError._misuse(f"{text}; call tx.join({resource!r}, connection) before that block, or {own}")
     Transaction(work).join(resource, connection)
+
+
+@contextlib.contextmanager
+def outside_handler() -> Iterator[None]:
+    """Lets a handler write through connections that have not joined its transaction, as for a long job's progress.
+
+    These writes, and the block's `atomic` and enqueues, commit by themselves. Each delivery repeats them.
+    """
+    token = handled.set(None)
+    try:
+        yield
+    finally:
+        handled.reset(token)
 
 
 @contextlib.contextmanager

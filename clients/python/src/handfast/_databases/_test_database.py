@@ -40,7 +40,7 @@ def _has_django_outbox(resource: str) -> bool:
     if "handfast.django_tasks" not in sys.modules:
         return False
     options = (each.get("OPTIONS", {}) for each in sys.modules["django.conf"].settings.TASKS.values())
-    return any(each.get("RESOURCE") == resource and each.get("OUTBOX") for each in options)
+    return any(each.get("RESOURCE") == resource and each.get("OUTBOX", True) for each in options)
 
 
 def database_of(given: Any) -> Database:

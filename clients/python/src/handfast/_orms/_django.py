@@ -39,6 +39,15 @@ def joined(connection: Any) -> Django | None:
     return _joined.get(connection)
 
 
+def takes_part(connection: Any, work: Work) -> bool:
+    """Whether the connection has joined any transaction, or is the one of this transaction's `within`."""
+    if connection in _joined:
+        return True
+    # Only an `execute` that is a cursor's own method tells its connection.
+    known = [each._connection for each in work.state.orms if isinstance(each, Within)]
+    return bool(work.joins.within and connection.in_atomic_block and (not known or connection in known))
+
+
 class _SavepointsUpTo:
     """The IDs of a connection's first `count` savepoints, which end in their numbers.
 

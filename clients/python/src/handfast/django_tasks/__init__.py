@@ -2,9 +2,7 @@
 
 ```python
 INSTALLED_APPS += ["handfast.django_tasks"]
-TASKS = {
-    "default": {"BACKEND": "handfast.django_tasks.HandfastBackend", "OPTIONS": {"RESOURCE": "shop", "OUTBOX": True}}
-}
+TASKS = {"default": {"BACKEND": "handfast.django_tasks.HandfastBackend", "OPTIONS": {"RESOURCE": "shop"}}}
 ```
 """
 

@@ -7,7 +7,7 @@ import functools
 import json
 import uuid
 from collections.abc import Iterable, Iterator
-from datetime import datetime
+from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any
 
 from django.conf import settings
@@ -23,12 +23,13 @@ from django.utils.json import normalize_json
 from .._blocking import Handfast, Transaction
 from .._connection._target import server_url
 from .._databases._facts import is_outage
+from .._names import _QUEUE
 from .._orms._django import joined
 from .._wire import Refusal
 from .._work import handled
-from ..django import _shared_client, atomic
+from ..django import _shared_client, atomic, outside_handler
 from ..errors import HandfastError, QueueNotFound, Refused
-from ..messages import Received
+from ..messages import Message, Received
 from ..worker import Worker
 from ._calls import Call, find_task
 from ._checks import check
@@ -38,6 +39,8 @@ if TYPE_CHECKING:
     from .models import NewResult, Result
 
 UNSTARTED = dict.fromkeys(("started_at", "last_attempted_at", "finished_at"))
+# The server's limit.
+DELAY_MAX = timedelta(days=400)
 
 
 class DeadLettered(HandfastError):
@@ -79,23 +82,32 @@ class HandfastBackend(BaseTaskBackend):
         queue, message, at = self._options.prefix + task.queue_name, call.message(), task.run_after
         if at and timezone.is_naive(at):
             at = timezone.make_aware(at, timezone.get_default_timezone())
-        stored = message.body, self.alias, task.queue_name, as_stored(at), timezone.now()
+        self._check_runnable(task, queue, at)
+        stored = call.body(), self.alias, task.queue_name, as_stored(at), timezone.now()
         connection = connections[self._options.database]
         if self._options.has_outbox and not _has_transaction(connection):
-            row = NewResult(str(uuid.uuid4()), *stored)
+            row = NewResult(row_id := str(uuid.uuid4()), row_id, *stored)
             row.insert_with_message(connection, queue, message, at)
         else:
             with self._transaction() as tx:
-                try:
-                    sent = tx.send(queue, message, at=at)
-                except QueueNotFound:
-                    client().create_queue(queue, exist_ok=True)
-                    sent = tx.send(queue, message, at=at)
-                row = NewResult(sent, *stored)
+                row = NewResult(sent := _send(tx, queue, message, at), sent, *stored)
                 row.insert(connection)
         result = _result(row, call, task, TaskResultStatus.READY, errors=[], worker_ids=[], **UNSTARTED)
         task_enqueued.send(type(self), task_result=result)
         return result
+
+    def _check_runnable(self, task: Task, queue: str, at: datetime | None) -> None:
+        """Raises `InvalidTask` for what the server or a worker would refuse after the caller has committed."""
+        if at and at > datetime.now(UTC) + DELAY_MAX:
+            raise InvalidTask(f"run_after must be at most {DELAY_MAX.days} days ahead")
+        if not _QUEUE.fullmatch(queue):
+            raise InvalidTask(f"{queue!r} cannot be the name of a queue")
+        find_task(task.module_path, lambda: True)
+        if own := self._options.tasks.get(task.module_path):
+            try:
+                self._options.of(task.queue_name, own)
+            except ValueError as error:
+                raise InvalidTask(f"{task.module_path} cannot run in the queue {task.queue_name!r}: {error}") from None
 
     def _transaction(self) -> contextlib.AbstractContextManager[Transaction]:
         """A connection that has joined needs no savepoint, which saves two statements."""
@@ -114,27 +126,21 @@ class HandfastBackend(BaseTaskBackend):
         row = str(result_id).isprintable() and Result.objects.using(using).filter(pk=result_id).first()
         if not row:
             raise TaskResultDoesNotExist(result_id)
-        if not row.finished_at and (letter := dead_letter(row.id)) and (death := letter.dead_letter):
-            with transaction.atomic(using):
-                row = row.locked(using)
-                if not row.finished_at:
-                    row.status, row.finished_at = TaskResultStatus.FAILED.value, as_stored(death.died_at)
-                    row.pad_attempts(letter.attempts + letter.abandoned)
-                    row.add_error(DeadLettered, ": ".join(filter(None, (death.reason, death.error))))
-                    row.save(using=using)
+        if not row.finished_at and (letter := dead_letter(row.message_id or row.id)):
+            row = store_death(using, row.id, letter) or row
         call = Call.parse(row.body)
         return task_result(row, call, find_task(call.task, lambda: not row.is_foreign))
 
     def worker(self, queues: Iterable[str] = ()) -> Worker:
         """A worker for these queues, or for all of `QUEUES`. Creates those that are missing."""
-        from ._runner import new_worker
+        from ._worker import TaskWorker
 
         names = sorted(set(queues) or self.queues)
         if not names:
             raise InvalidTaskBackend(f"the QUEUES of TASKS[{self.alias!r}] are empty, so name the worker's queues")
         if self.queues and (unknown := set(names) - self.queues):
             raise InvalidTaskBackend(f"{min(unknown)!r} is not in the QUEUES of TASKS[{self.alias!r}]")
-        return new_worker(self, names)
+        return TaskWorker(self, names)
 
 
 def _has_transaction(connection: Any) -> bool:
@@ -147,14 +153,48 @@ def client() -> Handfast:
     return _shared_client(server_url(None))
 
 
+def _send(tx: Transaction, queue: str, message: Message, at: datetime | None) -> str:
+    """Creates a missing queue. That refusal does not roll the transaction back, because the send is made up for."""
+    try:
+        return tx.send(queue, message, at=at)
+    except QueueNotFound as error:
+        client().create_queue(queue, exist_ok=True)
+        if (state := tx._work.state).fault and state.fault.error is error:
+            state.fault = None
+        return tx.send(queue, message, at=at)
+
+
+def find_dead_letter(message_or_row: str) -> Received | None:
+    try:
+        return client().dead_letter(message_or_row)
+    except Refused as error:
+        if error.code != Refusal.NOT_FOUND:
+            raise
+        return None
+
+
 def dead_letter(message_or_row: str) -> Received | None:
     """Finds none during an outage of the server, so that stored results can still be read."""
     try:
-        return client().dead_letter(message_or_row)
+        return find_dead_letter(message_or_row)
     except HandfastError as error:
-        if not (is_outage(error) or (isinstance(error, Refused) and error.code == Refusal.NOT_FOUND)):
+        if not is_outage(error):
             raise
         return None
+
+
+def store_death(using: str, result_id: str, letter: Received) -> Result | None:
+    """Ends a result whose message is this dead letter, and returns it."""
+    from .models import Result
+
+    with outside_handler(), transaction.atomic(using):
+        row = Result.locked(using, result_id)
+        if row and not row.finished_at and (death := letter.dead_letter):
+            row.status, row.finished_at = TaskResultStatus.FAILED.value, as_stored(death.died_at)
+            row.pad_attempts(letter.attempts + letter.abandoned)
+            row.add_error(DeadLettered, ": ".join(filter(None, (death.reason, death.error))))
+            row.store(using)
+    return row
 
 
 def as_stored(moment: datetime | None) -> datetime | None:

@@ -1,4 +1,4 @@
-"""The body of a task's message, and the search for the task that it names."""
+"""The call that a result or a message holds, and the search for the task that it names."""
 
 import bisect
 import functools
@@ -23,6 +23,8 @@ class Call(NamedTuple):
     args: list[Any]
     kwargs: dict[str, Any]
     priority: int
+    result: str | None = None
+    """Set in a message whose result has the call. It is empty if that result has the message's own ID."""
 
     @classmethod
     def parse(cls, body: str | bytes) -> Call:
@@ -39,13 +41,16 @@ class Call(NamedTuple):
                 raise ValueError(f"{name} must be {kind.__name__}, not {type(value).__name__}")
         if not TASK_MIN_PRIORITY <= call.priority <= TASK_MAX_PRIORITY:
             raise ValueError(f"priority must be from {TASK_MIN_PRIORITY} to {TASK_MAX_PRIORITY}")
+        if not isinstance(call.result, str | None) or not (call.result or "").isprintable():
+            raise ValueError("result must be the ID of a result")
         return call
 
     def body(self) -> str:
-        return json.dumps(self._asdict())
+        return json.dumps({"task": self.task, "args": self.args, "kwargs": self.kwargs, "priority": self.priority})
 
-    def message(self) -> Message:
-        return Message(self.body(), self.task[-LABEL_MAX:], priority=bisect.bisect(PRIORITIES, self.priority))
+    def message(self, result: str = "") -> Message:
+        body = json.dumps({"task": self.task, "result": result})
+        return Message(body, self.task[-LABEL_MAX:], priority=bisect.bisect(PRIORITIES, self.priority))
 
 
 def find_task(path: str, may_import: Callable[[], bool]) -> Task:

@@ -12,7 +12,7 @@ OF_QUEUE = ("TIMEOUT", "CONCURRENCY", "COMMIT_EVERY", *OF_TASK)
 OF_BACKEND = ("RESOURCE", "DATABASE", "PREFIX", "OUTBOX", "AROUND", "GRACE", "QUEUE_OPTIONS", "TASK_OPTIONS", *OF_QUEUE)
 
 ATTEMPTS_MAX = 1_000_000
-# The server's limit. It is the default where no task may be repeated, because a timeout returns the message.
+# The server's limit. It is the default for the options that run tasks as `django-tasks-db` does, which has no timeout.
 TIMEOUT_MAX = 24 * 3600
 
 
@@ -22,6 +22,7 @@ class RunOptions(NamedTuple):
     timeout: float
     concurrency: int
     commit_every: int
+    needs_main_thread: bool
 
 
 class Options:
@@ -34,7 +35,7 @@ class Options:
         self.resource = as_text("RESOURCE", options["RESOURCE"])
         self.database = as_text("DATABASE", options.get("DATABASE", "default"))
         self.prefix = as_text("PREFIX", options.get("PREFIX", f"{self.resource}."))
-        self.has_outbox = options.get("OUTBOX", False)
+        self.has_outbox = options.get("OUTBOX", True)
         if not isinstance(self.has_outbox, bool):
             raise TypeError("OUTBOX must be True or False")
         self.around = as_text("AROUND", options.get("AROUND", ""))
@@ -71,12 +72,14 @@ def _as_dict(name: str, value: object, keys: Collection[str]) -> dict[str, Any]:
 
 def _as_run_options(options: dict[str, Any]) -> RunOptions:
     is_atomic, attempts = options.get("ATOMIC", True), options.get("MAX_ATTEMPTS")
+    is_as_before = attempts == 1 and not is_atomic
     found = RunOptions(
         is_atomic,
         None if attempts is None else as_count("MAX_ATTEMPTS", attempts, "attempts", 1, ATTEMPTS_MAX),
-        as_seconds("TIMEOUT", options.get("TIMEOUT", TIMEOUT_MAX if attempts == 1 and not is_atomic else TIMEOUT)),
+        as_seconds("TIMEOUT", options.get("TIMEOUT", TIMEOUT_MAX if is_as_before else TIMEOUT)),
         as_count("CONCURRENCY", options.get("CONCURRENCY", 1), "threads", 1, CONCURRENCY_MAX),
         as_batch_size(options.get("COMMIT_EVERY", 1), "COMMIT_EVERY"),
+        is_as_before and "CONCURRENCY" not in options,
     )
     if not isinstance(found.is_atomic, bool):
         raise TypeError("ATOMIC must be True or False")

@@ -33,10 +33,10 @@ SCHEMA_QUERIES = {
 }
 
 
-def row_id(message: Received) -> str | None:
-    """The `id` of the message's outbox row, if it can be that of a result."""
+def own_id(message: Received) -> str:
+    """The `id` of the message's outbox row if it can be that of a result, and otherwise the message's ID."""
     found = message.headers.get(ID_HEADER, b"")
-    return found.decode() if UUID.fullmatch(found) else None
+    return found.decode() if UUID.fullmatch(found) else message.id
 
 
 def check_drained(options: Options) -> None:

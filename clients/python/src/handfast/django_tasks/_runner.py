@@ -1,5 +1,6 @@
 """Runs tasks as the handlers of a worker.
 
+The result decides whether a delivery runs its task. An atomic task locks it, and another task has a lease on it.
 An atomic task's success is stored in the message's transaction, another task's before it, and a failure after it.
 """
 
@@ -7,8 +8,6 @@ import contextlib
 import functools
 import json
 import math
-import os
-import socket
 import threading
 import traceback
 from collections.abc import Callable, Iterator
@@ -18,29 +17,26 @@ from typing import Any, NoReturn
 
 from django import db
 from django.db import transaction
-from django.tasks.base import Task, TaskContext, TaskResultStatus
+from django.tasks.base import Task, TaskContext, TaskResult, TaskResultStatus
+from django.tasks.exceptions import InvalidTask
 from django.tasks.signals import task_finished, task_started
 from django.utils import timezone, translation
 from django.utils.json import normalize_json
-from django.utils.module_loading import autodiscover_modules, import_string
 
 from .._blocking import Transaction
 from .._databases._facts import causes, is_of
-from .._work import handled
-from ..errors import ACCESS_DENIED, INVALID, HandfastError, Refused
+from ..django import outside_handler
+from ..errors import HandfastError
 from ..messages import Received
-from ..worker import Cancelled, Reject, RetryAfter, Worker
+from ..worker import Cancelled, Reject, RetryAfter
 from ..worker._consumer import log
 from ..worker._django import close_broken_and_pooled
-from ..worker._hook import Hook, check_hook
-from ._backend import DeadLettered, HandfastBackend, as_stored, client, dead_letter, task_result
+from . import _leases as leases
+from ._backend import DeadLettered, HandfastBackend, as_stored, dead_letter, task_result
 from ._calls import Call, find_task
 from ._options import RunOptions
-from ._outbox import Arrivals, check_drained, row_id
+from ._outbox import own_id
 from .models import Result
-
-# The worker receives ahead only for tasks that take milliseconds.
-PREFETCH = 16
 
 # The attempt that the worker's hook encloses in this thread.
 _attempt: ContextVar[Attempt | None] = ContextVar("attempt", default=None)
@@ -58,52 +54,9 @@ class Context(TaskContext):
         return self._watch()
 
 
-def new_worker(backend: HandfastBackend, names: list[str]) -> Worker:
-    autodiscover_modules("tasks")
-    options, of_tasks = backend._options, backend._task_options()
-    worker, worker_id = Worker(grace=options.grace), f"{socket.gethostname()}:{os.getpid()}"
-    if options.has_outbox:
-        check_drained(options)
-        worker._is_complete = Arrivals(options.database, [options.prefix + name for name in names]).are_complete
-
-    @functools.cache
-    def options_of(name: str, task: str) -> RunOptions:
-        try:
-            return options.of(name, of_tasks.get(task))
-        except ValueError as error:
-            raise Reject(f"{task} cannot run in the queue {name!r}: {error}") from None
-
-    def handle(name: str, tx: Transaction, message: Received) -> None:
-        attempt = Attempt(backend, name, worker_id, tx, message)
-        _attempt.set(attempt)
-        attempt.run(options_of)
-
-    for name in names:
-        try:
-            client().create_queue(options.prefix + name, exist_ok=True)
-        except Refused as error:
-            if error.code not in (ACCESS_DENIED, INVALID):
-                raise
-            # The user may lack only the permission to create. The worker reports a queue that is missing.
-            log.debug("%s", error)
-        queue = options.of(name)
-        worker.handler(
-            options.prefix + name,
-            concurrency=queue.concurrency,
-            timeout=queue.timeout,
-            commit_every=queue.commit_every,
-            prefetch=PREFETCH if queue.is_atomic and queue.commit_every == 1 else 0,
-        )(functools.partial(handle, name))
-    for handler in worker._handlers:
-        handler.passes_failed = True
-    hook: Hook = import_string(options.around) if options.around else contextlib.nullcontext
-    check_hook(hook, worker._handlers)
-    worker.around(functools.partial(_around, hook))
-    return worker
-
-
 @contextlib.contextmanager
-def _around(hook: Callable[..., Any], messages: list[Received]) -> Iterator[None]:
+def around(hook: Callable[..., Any], messages: list[Received]) -> Iterator[None]:
+    """The worker's hook, which encloses the application's."""
     try:
         with hook(messages):
             try:
@@ -113,7 +66,8 @@ def _around(hook: Callable[..., Any], messages: list[Received]) -> Iterator[None
                     attempt.store_failure(error)
                 raise
     finally:
-        if (attempt := _attempt.get()) and attempt.is_in_autocommit:
+        if (attempt := _attempt.get()) and attempt.renewal:
+            attempt.renewal.stop()
             db.close_old_connections()  # As after a request. Any earlier, it would undo the hook's settings.
         _attempt.set(None)
 
@@ -140,16 +94,6 @@ def _kept_open(connection: Any) -> Iterator[None]:
         own.update(replaced)
 
 
-@contextlib.contextmanager
-def _outside_handler() -> Iterator[None]:
-    """Otherwise the first enqueue would begin the message's transaction."""
-    token = handled.set(None)
-    try:
-        yield
-    finally:
-        handled.reset(token)
-
-
 def _add_error(row: Result, error: BaseException) -> None:
     row.add_error(type(error), "".join(traceback.format_exception(type(error), error, error.__traceback__)))
 
@@ -167,7 +111,7 @@ class Attempt:
         self._task: Task | None = None
         # The attempt's place in the stored `worker_ids`, once it has committed one.
         self._place: int | None = None
-        self._id = self._result_id()
+        self._id = self._call.result or own_id(message)
         self._counted = message.attempts + message.abandoned
         # What the task has raised. The worker may get a `Reject` for it, or wrap it.
         self._error: BaseException | None = None
@@ -175,64 +119,94 @@ class Attempt:
         # Earlier attempts have ended the task, so this delivery only disposes of its message.
         self._is_over = False
         self._watches_cancellation = False
-        self.is_in_autocommit = False
-
-    def _result_id(self) -> str:
-        """A server that drains an outbox lets no sender set a row's ID. Without `OUTBOX`, it may be an older one."""
-        found = row_id(self._message)
-        return found if found and (self._backend._options.has_outbox or self._was_enqueued(found)) else self._message.id
+        self._is_waiting = False
+        self.renewal: leases.Renewal | None = None
 
     def run(self, options_of: Callable[[str, str], RunOptions]) -> None:
-        # An unknown task is retried, because a worker of the next release may know it.
-        task = self._task = find_task(self._call.task, lambda: self._was_enqueued(self._id))
+        _attempt.set(self)
+        try:
+            task = self._task = find_task(self._call.task, self._was_enqueued)
+        except ImportError, InvalidTask:
+            self._join()
+            if self._lock_if_runnable():
+                raise  # The task is retried, because a worker of the next release may know it.
+            return
         options = options_of(self._queue, task.module_path)
         if options.is_atomic:
             self._run_atomically(task, options.max_attempts or math.inf)
         else:
-            self._run_in_autocommit(task, options.max_attempts or math.inf)
+            with outside_handler():
+                self._run_in_autocommit(task, options.max_attempts or math.inf)
+            self._join()  # This lets the server find the tasks whose commits a restore has lost.
 
     def _run_atomically(self, task: Task, max_attempts: float) -> None:
         """Only the server knows which failures count. So the delivery after the last may be the one that rejects."""
-        if self._counted >= max_attempts:
-            self._give_up(self._stored(self._id) or self._new_row())
-        self._is_last = self._counted + 1 >= max_attempts
         self._join()
+        if not self._lock_if_runnable():
+            return
+        if self._counted >= max_attempts:
+            self._give_up()
+        self._is_last = self._counted + 1 >= max_attempts
         self._connection.on_commit(self._announce_end)
         earlier_callbacks = len(self._connection.run_on_commit)
-        self._row = (task.takes_context and self._stored(self._id)) or self._new_row()
         self._enter(self._row)
         with self._rejecting_last(unless=(db.Error, HandfastError, RetryAfter)), _kept_open(self._connection):
             value = self._call_task(task)
         self._watch_callbacks(earlier_callbacks)
         self._succeed(value)
-        if not self._row.update_if_unattempted(self._using):
-            self._store_success(value)
 
     def _run_in_autocommit(self, task: Task, max_attempts: float) -> None:
         """The result commits before the message, so that a task which has ended is not repeated if that is lost."""
-        self.is_in_autocommit = True
-        with self._locked() as row:
-            if row.status == TaskResultStatus.FAILED and not row.finished_at:
-                self._give_up(row)
-            self._is_over = row.status == TaskResultStatus.SUCCESSFUL
-            if not self._is_over:
-                place = self._enter(row)
-        if not self._is_over:
-            self._place, self._is_last = place, place + 1 >= max_attempts
-            with self._rejecting_last(unless=()), _outside_handler():
-                value = self._call_task(task)
-                if self._watches_cancellation and self._tx.cancelled.is_set():
-                    return  # The task may have ended early, and the worker rolls back.
-                if self._connection.connection and not self._connection.is_usable():
-                    self._connection.close()  # It may have been idle for hours.
-                self._store_success(value)
-                self._is_over = True
-                self._announce_end()
-        self._join()  # This lets the server find the tasks whose commits a restore has lost.
+        with transaction.atomic(self._using, savepoint=False):
+            if not self._lock_if_runnable():
+                return
+            if self._row.status == TaskResultStatus.FAILED and not self._row.finished_at:
+                self._give_up()
+            place, self._row.lease = self._enter(self._row), 0
+            self._row.store(self._using)
+        self._place, self._is_last = place, place + 1 >= max_attempts
+        self.renewal = leases.Renewal(self._connection, self._id)
+        with self._rejecting_last(unless=()):
+            value = self._call_task(task)
+            if self._watches_cancellation and self._tx.cancelled.is_set():
+                return  # The task may have ended early, and the worker rolls back.
+            self._await_database()
+            with transaction.atomic(self._using, savepoint=False):
+                self._enter(self._lock() or self._row)
+                self._succeed(value)
+            self._is_over = True
+            self._announce_end()
 
-    def _give_up(self, row: Result) -> NoReturn:
+    def _await_database(self) -> None:
+        """An attempt whose end is not stored counts as crashed. Its connection may have been idle for hours."""
+        if self._connection.connection and not self._connection.is_usable():
+            self._connection.close()
+        while True:
+            try:
+                self._connection.ensure_connection()
+            except db.OperationalError as error:
+                log.warning("the result of task %s waits for its database: %s", self._id, error)
+                if self._tx.stopping.wait(1):
+                    raise
+            else:
+                return
+
+    def _lock_if_runnable(self) -> bool:
+        """Locks the result, and returns whether its task is to run. Postpones the message while another run lives."""
+        row = self._lock()
+        if row is None or row.status == TaskResultStatus.SUCCESSFUL:
+            self._is_over = True
+        elif self._is_leased_to_another(row):
+            self._is_waiting = True
+            raise RetryAfter(leases.WAIT)
+        return not self._is_over
+
+    def _is_leased_to_another(self, row: Result) -> bool:
+        return self._place is None and row.lease is not None and row.lease < leases.WAITS_MAX
+
+    def _give_up(self) -> NoReturn:
         self._is_over = True
-        errors = [each["traceback"].rstrip().rpartition("\n")[2] for each in json.loads(row.errors)]
+        errors = [each["traceback"].rstrip().rpartition("\n")[2] for each in json.loads(self._row.errors)]
         raise Reject(": ".join(["the task has reached MAX_ATTEMPTS", *errors[-1:]]))
 
     @contextlib.contextmanager
@@ -251,7 +225,7 @@ class Attempt:
         self._tx.join(self._backend._options.resource, self._connection)
 
     def _call_task(self, task: Task) -> str:
-        result = task_result(self._row, self._call, task)
+        result = self._result(task)
         task_started.send(type(self._backend), task_result=result)
         context = Context(task_result=result, stopping=self._tx.stopping, _watch=self._watch_cancellation)
         try:
@@ -287,8 +261,9 @@ class Attempt:
                 callback()
             except Exception as error:
                 close_broken_and_pooled()
-                with self._logging_loss(), self._locked() as row:
-                    _add_error(row, error)
+                with self._logging_loss(), self._updating() as row:
+                    if row:
+                        _add_error(row, error)
                 raise
 
         return run
@@ -296,11 +271,8 @@ class Attempt:
     def _succeed(self, value: str) -> None:
         row = self._row
         row.status, row.finished_at, row.return_value = TaskResultStatus.SUCCESSFUL.value, timezone.now(), value
-
-    def _store_success(self, value: str) -> None:
-        with self._locked() as row:
-            self._enter(row)
-            self._succeed(value)
+        row.lease = None
+        row.store(self._using)
 
     def store_failure(self, error: Exception) -> None:
         """Without an outcome the task has failed its group, and fails again alone."""
@@ -311,9 +283,16 @@ class Attempt:
         except HandfastError:
             is_dead = False  # `get_result` asks again.
         has_failed = self._error is not None or (isinstance(error, Cancelled) and error.is_timeout)
-        is_final = self._place is not None and self._is_last and has_failed
+        is_final = isinstance(error, Reject) or (self._place is not None and self._is_last and has_failed)
         with self._logging_loss():
-            with self._locked() as row:
+            if self.renewal:
+                self._await_database()
+            with self._updating() as row:
+                if row and self._is_leased_to_another(row):
+                    row.lease += self._is_waiting
+                    return
+                if not row or self._is_waiting:
+                    return
                 if not self._is_over:
                     place = self._enter(row)
                     _add_error(row, error if isinstance(error, Cancelled) else self._error or error)
@@ -324,7 +303,7 @@ class Attempt:
                         row.add_error(DeadLettered, str(error))
                 if is_latest:
                     row.status = (TaskResultStatus.FAILED if is_dead or is_final else TaskResultStatus.READY).value
-                    row.finished_at = timezone.now() if is_dead else None
+                    row.finished_at, row.lease = timezone.now() if is_dead else None, None
             if is_latest and is_dead:
                 self._announce_end()
 
@@ -340,15 +319,38 @@ class Attempt:
 
     def _announce_end(self) -> None:
         if self._task:
-            task_finished.send_robust(type(self._backend), task_result=task_result(self._row, self._call, self._task))
+            task_finished.send_robust(type(self._backend), task_result=self._result(self._task))
+
+    def _result(self, task: Task) -> TaskResult:
+        return task_result(self._row, self._call if self._call.result is None else Call.parse(self._row.body), task)
+
+    def _lock(self) -> Result | None:
+        """Locks the result and loads it into `_row`, unless it was deleted or has another message."""
+        row = Result.locked(self._using, self._id)
+        if row is None:
+            # The insert waits for a result that a two-phase database has yet to commit.
+            with transaction.atomic(self._using):
+                Result.objects.using(self._using).bulk_create([self._new_row()], ignore_conflicts=True)
+                row = Result.locked(self._using, self._id)
+                transaction.set_rollback(not (row and self._owns(row)), self._using)
+        if not (row and self._owns(row)):
+            return None
+        self._row = row
+        return row
+
+    def _owns(self, row: Result) -> bool:
+        """An attempt that has started keeps its result, even if the task has been sent again since."""
+        if self._call.result is None or row.message_id is None:
+            return self._call.result is None and row.message_id is None
+        return self._place is not None or row.message_id == own_id(self._message)
 
     @contextlib.contextmanager
-    def _locked(self) -> Iterator[Result]:
-        """Loads and locks `_row`, and saves it after the block."""
+    def _updating(self) -> Iterator[Result | None]:
         with transaction.atomic(self._using, savepoint=False):
-            self._row = self._new_row().locked(self._using)
-            yield self._row
-            self._row.save(using=self._using)
+            row = self._lock()
+            yield row
+            if row:
+                row.store(self._using)
 
     def _enter(self, row: Result) -> int:
         """A retry may have been stored before this attempt's failure. It has then left an empty place for it."""
@@ -368,7 +370,7 @@ class Attempt:
         return place
 
     def _new_row(self) -> Result:
-        """The row as far as the message tells it, which saves a query."""
+        """The result of a message that `enqueue` has not sent."""
         return Result(
             id=self._id,
             body=self._call.body(),
@@ -379,10 +381,6 @@ class Attempt:
             is_foreign=True,
         )
 
-    def _stored(self, result_id: str) -> Result | None:
-        row: Result | None = Result.objects.using(self._using).filter(pk=result_id).first()
-        return row
-
-    def _was_enqueued(self, result_id: str) -> bool:
-        row = self._stored(result_id)
-        return row is not None and not row.is_foreign and Call.parse(row.body).task == self._call.task
+    def _was_enqueued(self) -> bool:
+        row = Result.objects.using(self._using).filter(pk=self._id, is_foreign=False).first()
+        return row is not None and Call.parse(row.body).task == self._call.task

@@ -1,7 +1,7 @@
 """The table of results, and the outbox.
 
-A task that succeeds at once costs one INSERT and one UPDATE. They are plain SQL, which takes a fraction of the ORM's
-time. JSON is stored as text, because the databases' own types refuse NUL and NaN, and reorder keys.
+A task that succeeds at once costs one INSERT, one SELECT and one UPDATE. They are plain SQL, which takes a fraction of
+the ORM's time. JSON is stored as text, because the databases' own types refuse NUL and NaN, and reorder keys.
 """
 
 import json
@@ -17,7 +17,7 @@ from ..messages import Message
 # A task can be retried for ever.
 ERRORS_MAX = 20
 
-OUTBOX = "handfast_outbox"
+OUTBOX, RESULTS = "handfast_outbox", "handfast_tasks_result"
 INSERT_ROW = f"INSERT INTO {OUTBOX} (id, queue, body, label, priority, send_at) VALUES (%s, %s, %s, %s, %s, %s)"
 HAS_SECONDS = (
     "SELECT 1 FROM information_schema.columns WHERE table_schema = DATABASE() "
@@ -27,10 +27,11 @@ HAS_SECONDS = (
 SECONDS_MIN = 1e9
 # The defaults are literals, because the driver takes longer for a parameter than the database for a constant.
 INSERT_RESULT = (
-    "INSERT INTO handfast_tasks_result (id, body, backend, queue_name, run_after, enqueued_at, is_foreign, status, "
-    "return_value, errors, worker_ids) VALUES (%s, %s, %s, %s, %s, %s, false, 'READY', 'null', '[]', '[]')"
+    f"INSERT INTO {RESULTS} (id, message_id, body, backend, queue_name, run_after, enqueued_at, is_foreign, status, "
+    "return_value, errors, worker_ids) VALUES (%s, %s, %s, %s, %s, %s, %s, false, 'READY', 'null', '[]', '[]')"
 )
 INSERT_BOTH = f"WITH result AS ({INSERT_RESULT}) {INSERT_ROW}"
+RENEW_LEASE = f"UPDATE {RESULTS} SET lease = 0 WHERE id = %s AND lease > 0"
 
 
 class RandomId(models.Func):
@@ -66,7 +67,9 @@ class OutboxRow(models.Model):
 
 class Result(models.Model):
     id = models.CharField(primary_key=True, max_length=64)
-    """The `id` of the outbox row, or else the ID of the message."""
+    """The `id` of the outbox row, or else the ID of the first message."""
+    message_id = models.CharField(max_length=64, null=True)
+    """The only message that may run the task. Without one, the message has the arguments, and is never sent again."""
     body = models.TextField()
     backend = models.TextField()
     queue_name = models.TextField()
@@ -83,20 +86,27 @@ class Result(models.Model):
     errors = models.TextField(default="[]")
     worker_ids = models.TextField(default="[]")
     """One for each attempt. It is empty for an attempt that has left no record, as after a crash."""
+    lease = models.SmallIntegerField(null=True)
+    """While an attempt runs that is not atomic, the deliveries that have waited for it since its last renewal."""
 
-    def update_if_unattempted(self, using: str) -> bool:
-        names = ["status", "started_at", "last_attempted_at", "finished_at", "return_value", "worker_ids"]
-        changes = ", ".join(f"{name} = %s" for name in names)
-        sql = f"UPDATE {self._meta.db_table} SET {changes} WHERE id = %s AND worker_ids = '[]'"
-        return _execute(connections[using], sql, [getattr(self, name) for name in (*names, "id")]) > 0
+    class Meta:
+        indexes = (models.Index(fields=["finished_at"], name="handfast_tasks_finished_at"),)
 
-    def locked(self, using: str) -> Result:
-        """Returns the stored row, or inserts this one. It writes first, because SQLite cannot wait after a read."""
-        rows = Result.objects.using(using).filter(pk=self.id)
-        if not rows.update(status=models.F("status")):
-            rows.bulk_create([self], ignore_conflicts=True)
-        stored: Result = rows.select_for_update().get()
-        return stored
+    @staticmethod
+    def locked(using: str, result_id: str) -> Result | None:
+        sql = f"SELECT * FROM {RESULTS} WHERE id = %s"
+        if connections[using].vendor == "sqlite":  # It cannot wait for its write lock after a read.
+            _execute(connections[using], f"UPDATE {RESULTS} SET id = id WHERE false", ())
+        else:
+            sql += " FOR UPDATE"
+        return next(iter(Result.objects.using(using).raw(sql, [result_id])), None)
+
+    def store(self, using: str) -> None:
+        """Updates the columns that change after `enqueue`."""
+        names = ["message_id", "status", "started_at", "last_attempted_at", "finished_at"]
+        names += ["return_value", "errors", "worker_ids", "lease"]
+        sql = f"UPDATE {RESULTS} SET {', '.join(f'{name} = %s' for name in names)} WHERE id = %s"
+        _execute(connections[using], sql, [getattr(self, name) for name in (*names, "id")])
 
     def pad_attempts(self, count: int) -> list[str]:
         """Adds the attempts that only the server has counted, and returns `worker_ids`."""
@@ -114,7 +124,8 @@ class NewResult(NamedTuple):
     """What `enqueue` stores of a result. It is faster to construct than a model."""
 
     id: str
-    body: str | bytes
+    message_id: str
+    body: str
     backend: str
     queue_name: str
     run_after: datetime | None
@@ -145,8 +156,7 @@ def _send_at(connection: Any, at: datetime) -> datetime | float:
     return at.astimezone(UTC).replace(tzinfo=None)
 
 
-def _execute(connection: Any, sql: str, values: Iterable[object]) -> int:
+def _execute(connection: Any, sql: str, values: Iterable[object]) -> None:
     adapt = connection.ops.adapt_datetimefield_value
     with transaction.mark_for_rollback_on_error(connection.alias), connection.cursor() as cursor:
         cursor.execute(sql, [adapt(value) if isinstance(value, datetime) else value for value in values])
-        return int(cursor.rowcount)

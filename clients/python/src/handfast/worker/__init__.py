@@ -15,7 +15,7 @@ import asyncio
 import os
 import signal
 import threading
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from concurrent.futures import Future, wait
 from typing import Any, TypeVar
 
@@ -155,10 +155,13 @@ class Worker:
 
         previous: dict[int, Any] = {number: signal.signal(number, stop) for number in numbers}
         try:
-            run_in_new_loop(self.serve(until_empty=until_empty))
+            self._run_loop(self.serve(until_empty=until_empty))
         finally:
             for number, handler in previous.items():
                 signal.signal(number, handler or signal.SIG_DFL)
+
+    def _run_loop(self, serving: Awaitable[None]) -> None:
+        run_in_new_loop(serving)
 
     async def serve(self, *, until_empty: bool = False) -> None:
         """Like `run`, but in the running event loop and without signal handlers. A cancellation acts as `stop`."""

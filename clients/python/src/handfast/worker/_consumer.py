@@ -398,6 +398,7 @@ class Consumer(ABC):
         self.messages = []
 
     async def _call(self, work: HandlerWork, tx: Transaction | AsyncTransaction, *databases: object) -> None:
+        _django.guard()
         token = handled.set((work, None if self.handler.is_async else threading.current_thread()))
         began = monotonic()
         try:

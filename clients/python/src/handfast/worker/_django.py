@@ -21,6 +21,13 @@ def _open_connections() -> list[Any]:
     return [each for each in made if each.connection is not None]
 
 
+def guard() -> None:
+    if "django.db" in sys.modules:
+        from ._django_guard import install
+
+        install()
+
+
 def _close(connection: Any) -> None:
     with contextlib.suppress(sys.modules["django.db"].Error):
         connection.close()

@@ -32,6 +32,7 @@ class Supervisor:
     _concurrency_max = CONCURRENCY_MAX
 
     def __init__(self, url: str, handlers: list[Handler], shared: Shared, grace: float | None = None) -> None:
+        self.new_thread: Callable[[Handler, Server, Shared], Consumer] = ThreadConsumer
         self._handlers = handlers
         self._blocking, self._asyncio = Server(url, Blocking()), Server(url, Asyncio())
         self._shared = shared
@@ -70,7 +71,7 @@ class Supervisor:
         if handler.is_async:
             self._consumers.append(TaskConsumer(handler, self._asyncio, self._shared))
         else:
-            self._consumers.append(ThreadConsumer(handler, self._blocking, self._shared))
+            self._consumers.append(self.new_thread(handler, self._blocking, self._shared))
 
     async def _is_done(self) -> bool:
         last_end = self._shared.last_end
