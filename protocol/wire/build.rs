@@ -14,6 +14,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let build = build.boxed("Received.follows");
     let build = build.boxed("DeliveredMessage.return_path").boxed("Fetched.request.deliver");
     let build = build.boxed("Reply.answer.directory").boxed("TransactionOutcome.blame");
+    let build = build.boxed("Enlisted.script").boxed("Enlisted.script_without_xa").boxed("ReportOutcome.blame");
     build.codec_path("crate::SparingCodec").compile_fds(descriptors)?;
     Ok(())
 }

@@ -10,7 +10,7 @@ const REQUESTS: &str = "hello keep_alive set_queue delete_queue purge_queue list
     branch_start branch_end branch_rollback begin enlist commit report_outcome rollback ask_outcome export_transaction
     join_transaction finish_dependent await_reached ask_room move_message cancel_message create_temporary_queue
     send_reply subscribe unsubscribe list_subscriptions show_recipient list_signing_keys find_queues check_marker
-    renew_token";
+    renew_token classify";
 
 /// The responses of every client.
 const REPLIES: &str = "refusal done welcome queues purged sent staged producer received received_many no_message peeked

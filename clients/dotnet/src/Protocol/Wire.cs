@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: ff4481fc99a59989c6356fd8776c7b560a4ae023d623800bf8c8a3f899b14379
+// Digest of its definitions: 7f1b67daea883b171fe497281e0cdcac7a9932220aeda0793cc0c00b375a9080
 namespace Handfast;
 
 /// <summary>The fields of the protocol's messages, and the values of its enums.</summary>
@@ -190,6 +190,8 @@ internal static class Wire
         public const TextField Number = (TextField)5;
         public const TextField Routine = (TextField)6;
         public const TextField Message = (TextField)7;
+        public const NumberField Step = (NumberField)8;
+        public const FlagField Withheld = (FlagField)9;
     }
 
     internal static class Blame
@@ -230,6 +232,8 @@ internal static class Wire
         public const NumberField Dependent = (NumberField)3;
         public const NumberField Marker = (NumberField)4;
         public const MessageField Anchor = (MessageField)5;
+        public const FlagField Script = (FlagField)6;
+        public const NumberField LimitMs = (NumberField)7;
     }
 
     internal static class Resource
@@ -257,6 +261,7 @@ internal static class Wire
         public const TextField Gtrid = (TextField)1;
         public const FlagField Committed = (FlagField)2;
         public const FlagField Ahead = (FlagField)3;
+        public const MessageField Blame = (MessageField)4;
     }
 
     internal static class Rollback
@@ -586,6 +591,11 @@ internal static class Wire
         public const TextField Token = (TextField)1;
     }
 
+    internal static class Classify
+    {
+        public const MessageField Blame = (MessageField)1;
+    }
+
     internal static class Request
     {
         public const MessageField Hello = (MessageField)1;
@@ -639,6 +649,7 @@ internal static class Wire
         public const MessageField ListAnchors = (MessageField)260;
         public const MessageField CheckMarker = (MessageField)262;
         public const MessageField RenewToken = (MessageField)291;
+        public const MessageField Classify = (MessageField)400;
     }
 
     internal static class ClientFrame
@@ -808,6 +819,23 @@ internal static class Wire
         public const BytesField Bytes = (BytesField)1;
     }
 
+    internal static class Script
+    {
+        public const TextField Settings = (TextField)1;
+        public const TextField Begin = (TextField)2;
+        public const TextField Open = (TextField)3;
+        public const TextField Mark = (TextField)4;
+        public const TextField Close = (TextField)5;
+        public const TextField Commit = (TextField)6;
+        public const TextField Undo = (TextField)7;
+        public const TextField RollBack = (TextField)8;
+        public const TextField Abort = (TextField)9;
+        public const TextField FindMark = (TextField)10;
+        public const TextField RequireIdle = (TextField)11;
+        public const FlagField Xa = (FlagField)12;
+        public const NumberField StatementBytesMax = (NumberField)13;
+    }
+
     internal static class Enlisted
     {
         public const MessageField Xid = (MessageField)1;
@@ -817,6 +845,8 @@ internal static class Wire
         public const FlagField NeedsClosing = (FlagField)5;
         public const TextField OutageErrors = (TextField)6;
         public const TextField MessageErrors = (TextField)7;
+        public const MessageField Script = (MessageField)8;
+        public const MessageField ScriptWithoutXa = (MessageField)9;
     }
 
     internal static class Go
@@ -843,6 +873,10 @@ internal static class Wire
         public const FlagField RowsStored = (FlagField)6;
         public const MessageField Blame = (MessageField)7;
         public const FlagField Delayed = (FlagField)8;
+        public const FlagField Retryable = (FlagField)9;
+        public const FlagField Conflict = (FlagField)10;
+        public const FlagField EndedByProgram = (FlagField)11;
+        public const TextField Advice = (TextField)12;
     }
 
     internal static class Exported
@@ -1074,6 +1108,15 @@ internal static class Wire
         public const int Oversized = 4;
         public const int Conflict = 5;
         public const int Schema = 6;
+    }
+
+    internal static class DatabaseErrorStep
+    {
+        public const int Work = 0;
+        public const int Open = 1;
+        public const int Close = 2;
+        public const int Commit = 3;
+        public const int RollBack = 4;
     }
 
     internal static class EnlistMarker

@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: ff4481fc99a59989c6356fd8776c7b560a4ae023d623800bf8c8a3f899b14379
+// Digest of its definitions: 7f1b67daea883b171fe497281e0cdcac7a9932220aeda0793cc0c00b375a9080
 
 export interface Hello {
   version: number;
@@ -168,6 +168,8 @@ export interface DatabaseError {
   number: string;
   routine: string;
   message: string;
+  step: number;
+  withheld: boolean;
 }
 
 export interface Blame {
@@ -211,6 +213,8 @@ export interface Enlist {
   dependent: number;
   marker: number;
   anchor?: Anchor;
+  script: boolean;
+  limitMs: number;
 }
 
 export interface Resource {
@@ -235,6 +239,7 @@ export interface ReportOutcome {
   gtrid: string;
   committed: boolean;
   ahead: boolean;
+  blame?: Blame;
 }
 
 export interface Rollback {
@@ -405,6 +410,10 @@ export interface RenewToken {
   token: string;
 }
 
+export interface Classify {
+  blame?: Blame;
+}
+
 export interface Request {
   hello?: Hello;
   keepAlive?: KeepAlive;
@@ -457,6 +466,7 @@ export interface Request {
   listAnchors?: ListAnchors;
   checkMarker?: CheckMarker;
   renewToken?: RenewToken;
+  classify?: Classify;
 }
 
 export interface ClientFrame {
@@ -607,6 +617,22 @@ export interface BodyPart {
   bytes: Buffer;
 }
 
+export interface Script {
+  settings: string[];
+  begin: string[];
+  open: string[];
+  mark: string[];
+  close: string[];
+  commit: string[];
+  undo: string[];
+  rollBack: string[];
+  abort: string[];
+  findMark: string[];
+  requireIdle: string;
+  xa: boolean;
+  statementBytesMax: number;
+}
+
 export interface Enlisted {
   xid?: Xid;
   resource?: Resource;
@@ -615,6 +641,8 @@ export interface Enlisted {
   needsClosing: boolean;
   outageErrors: string[];
   messageErrors: string[];
+  script?: Script;
+  scriptWithoutXa?: Script;
 }
 
 export interface Go {
@@ -638,6 +666,10 @@ export interface TransactionOutcome {
   rowsStored: boolean;
   blame?: Blame;
   delayed: boolean;
+  retryable: boolean;
+  conflict: boolean;
+  endedByProgram: boolean;
+  advice: string;
 }
 
 export interface Exported {
@@ -829,6 +861,14 @@ export const DatabaseErrorCondition = {
   OVERSIZED: 4,
   CONFLICT: 5,
   SCHEMA: 6,
+} as const;
+
+export const DatabaseErrorStep = {
+  WORK: 0,
+  OPEN: 1,
+  CLOSE: 2,
+  COMMIT: 3,
+  ROLL_BACK: 4,
 } as const;
 
 export const EnlistMarker = {
@@ -1038,6 +1078,8 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [5, "number", "string", "plain"],
     [6, "routine", "string", "plain"],
     [7, "message", "string", "plain"],
+    [8, "step", "number", "plain"],
+    [9, "withheld", "boolean", "plain"],
   ],
   Blame: [
     [1, "kind", "number", "plain"],
@@ -1073,6 +1115,8 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [3, "dependent", "number", "plain"],
     [4, "marker", "number", "plain"],
     [5, "anchor", "Anchor", "optional"],
+    [6, "script", "boolean", "plain"],
+    [7, "limitMs", "number", "plain"],
   ],
   Resource: [
     [1, "name", "string", "plain"],
@@ -1094,6 +1138,7 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [1, "gtrid", "string", "plain"],
     [2, "committed", "boolean", "plain"],
     [3, "ahead", "boolean", "plain"],
+    [4, "blame", "Blame", "optional"],
   ],
   Rollback: [
     [1, "gtrid", "string", "plain"],
@@ -1235,6 +1280,9 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
   RenewToken: [
     [1, "token", "string", "plain"],
   ],
+  Classify: [
+    [1, "blame", "Blame", "optional"],
+  ],
   Request: [
     [1, "hello", "Hello", "optional"],
     [2, "keepAlive", "KeepAlive", "optional"],
@@ -1287,6 +1335,7 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [260, "listAnchors", "ListAnchors", "optional"],
     [262, "checkMarker", "CheckMarker", "optional"],
     [291, "renewToken", "RenewToken", "optional"],
+    [400, "classify", "Classify", "optional"],
   ],
   ClientFrame: [
     [1, "id", "number", "plain"],
@@ -1417,6 +1466,21 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
   BodyPart: [
     [1, "bytes", "Buffer", "plain"],
   ],
+  Script: [
+    [1, "settings", "string", "repeated"],
+    [2, "begin", "string", "repeated"],
+    [3, "open", "string", "repeated"],
+    [4, "mark", "string", "repeated"],
+    [5, "close", "string", "repeated"],
+    [6, "commit", "string", "repeated"],
+    [7, "undo", "string", "repeated"],
+    [8, "rollBack", "string", "repeated"],
+    [9, "abort", "string", "repeated"],
+    [10, "findMark", "string", "repeated"],
+    [11, "requireIdle", "string", "plain"],
+    [12, "xa", "boolean", "plain"],
+    [13, "statementBytesMax", "number", "plain"],
+  ],
   Enlisted: [
     [1, "xid", "Xid", "optional"],
     [2, "resource", "Resource", "optional"],
@@ -1425,6 +1489,8 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [5, "needsClosing", "boolean", "plain"],
     [6, "outageErrors", "string", "repeated"],
     [7, "messageErrors", "string", "repeated"],
+    [8, "script", "Script", "optional"],
+    [9, "scriptWithoutXa", "Script", "optional"],
   ],
   Go: [
     [1, "verifies", "boolean", "plain"],
@@ -1445,6 +1511,10 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [6, "rowsStored", "boolean", "plain"],
     [7, "blame", "Blame", "optional"],
     [8, "delayed", "boolean", "plain"],
+    [9, "retryable", "boolean", "plain"],
+    [10, "conflict", "boolean", "plain"],
+    [11, "endedByProgram", "boolean", "plain"],
+    [12, "advice", "string", "plain"],
   ],
   Exported: [
     [1, "token", "string", "plain"],

@@ -1,5 +1,5 @@
 # Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-# Digest of its definitions: ff4481fc99a59989c6356fd8776c7b560a4ae023d623800bf8c8a3f899b14379
+# Digest of its definitions: 7f1b67daea883b171fe497281e0cdcac7a9932220aeda0793cc0c00b375a9080
 """The protocol messages that this client uses."""
 
 from __future__ import annotations
@@ -249,6 +249,11 @@ class DatabaseError(protobuf.Message):
     OVERSIZED = 4
     CONFLICT = 5
     SCHEMA = 6
+    WORK = 0
+    OPEN = 1
+    CLOSE = 2
+    COMMIT = 3
+    ROLL_BACK = 4
     condition: int = protobuf.plain(1, int)
     database: str = protobuf.plain(2, str)
     resource: str = protobuf.plain(3, str)
@@ -256,6 +261,8 @@ class DatabaseError(protobuf.Message):
     number: str = protobuf.plain(5, str)
     routine: str = protobuf.plain(6, str)
     message: str = protobuf.plain(7, str)
+    step: int = protobuf.plain(8, int)
+    withheld: bool = protobuf.plain(9, bool)
 
 
 @dataclasses.dataclass
@@ -322,6 +329,8 @@ class Enlist(Ask):
     dependent: int = protobuf.plain(3, int)
     marker: int = protobuf.plain(4, int)
     anchor: Anchor | None = protobuf.optional(5, Anchor)
+    script: bool = protobuf.plain(6, bool)
+    limit_ms: int = protobuf.plain(7, int)
 
 
 @dataclasses.dataclass
@@ -351,6 +360,7 @@ class ReportOutcome(Ask):
     gtrid: str = protobuf.plain(1, str)
     committed: bool = protobuf.plain(2, bool)
     ahead: bool = protobuf.plain(3, bool)
+    blame: Blame | None = protobuf.optional(4, Blame)
 
 
 @dataclasses.dataclass
@@ -590,6 +600,12 @@ class DiscardSends(Ask):
 
 
 @dataclasses.dataclass
+class Classify(Ask):
+    ASKS = 400
+    blame: Blame | None = protobuf.optional(1, Blame)
+
+
+@dataclasses.dataclass
 class ClientFrame(protobuf.Message):
     id: int = protobuf.plain(1, int)
     request: bytes | None = protobuf.optional(2, bytes)
@@ -821,6 +837,23 @@ class Branches(Answer):
 
 
 @dataclasses.dataclass
+class Script(protobuf.Message):
+    settings: list[str] = protobuf.repeated(1, str)
+    begin: list[str] = protobuf.repeated(2, str)
+    open: list[str] = protobuf.repeated(3, str)
+    mark: list[str] = protobuf.repeated(4, str)
+    close: list[str] = protobuf.repeated(5, str)
+    commit: list[str] = protobuf.repeated(6, str)
+    undo: list[str] = protobuf.repeated(7, str)
+    roll_back: list[str] = protobuf.repeated(8, str)
+    abort: list[str] = protobuf.repeated(9, str)
+    find_mark: list[str] = protobuf.repeated(10, str)
+    require_idle: str = protobuf.plain(11, str)
+    xa: bool = protobuf.plain(12, bool)
+    statement_bytes_max: int = protobuf.plain(13, int)
+
+
+@dataclasses.dataclass
 class Enlisted(Answer):
     ANSWERS = 51
     xid: Xid | None = protobuf.optional(1, Xid)
@@ -830,6 +863,8 @@ class Enlisted(Answer):
     needs_closing: bool = protobuf.plain(5, bool)
     outage_errors: list[str] = protobuf.repeated(6, str)
     message_errors: list[str] = protobuf.repeated(7, str)
+    script: Script | None = protobuf.optional(8, Script)
+    script_without_xa: Script | None = protobuf.optional(9, Script)
 
 
 @dataclasses.dataclass
@@ -863,6 +898,10 @@ class TransactionOutcome(Answer):
     rows_stored: bool = protobuf.plain(6, bool)
     blame: Blame | None = protobuf.optional(7, Blame)
     delayed: bool = protobuf.plain(8, bool)
+    retryable: bool = protobuf.plain(9, bool)
+    conflict: bool = protobuf.plain(10, bool)
+    ended_by_program: bool = protobuf.plain(11, bool)
+    advice: str = protobuf.plain(12, str)
 
 
 @dataclasses.dataclass

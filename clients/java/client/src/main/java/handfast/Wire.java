@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: ff4481fc99a59989c6356fd8776c7b560a4ae023d623800bf8c8a3f899b14379
+// Digest of its definitions: 7f1b67daea883b171fe497281e0cdcac7a9932220aeda0793cc0c00b375a9080
 package handfast;
 
 /** The fields of the protocol's messages, and the values of its enums. */
@@ -176,6 +176,8 @@ final class Wire {
         Field.Text NUMBER = new Field.Text(5);
         Field.Text ROUTINE = new Field.Text(6);
         Field.Text MESSAGE = new Field.Text(7);
+        Field.Number STEP = new Field.Number(8);
+        Field.Flag WITHHELD = new Field.Flag(9);
     }
 
     interface Blame {
@@ -223,6 +225,8 @@ final class Wire {
         Field.Number DEPENDENT = new Field.Number(3);
         Field.Number MARKER = new Field.Number(4);
         Field.Message ANCHOR = new Field.Message(5);
+        Field.Flag SCRIPT = new Field.Flag(6);
+        Field.Number LIMIT_MS = new Field.Number(7);
     }
 
     interface Resource {
@@ -247,6 +251,7 @@ final class Wire {
         Field.Text GTRID = new Field.Text(1);
         Field.Flag COMMITTED = new Field.Flag(2);
         Field.Flag AHEAD = new Field.Flag(3);
+        Field.Message BLAME = new Field.Message(4);
     }
 
     interface Rollback {
@@ -404,6 +409,10 @@ final class Wire {
         Field.Text TOKEN = new Field.Text(1);
     }
 
+    interface Classify {
+        Field.Message BLAME = new Field.Message(1);
+    }
+
     interface Request {
         Field.Message HELLO = new Field.Message(1);
         Field.Message KEEP_ALIVE = new Field.Message(2);
@@ -457,6 +466,7 @@ final class Wire {
         Field.Message LIST_SIGNING_KEYS = new Field.Message(171);
         Field.Message CHECK_MARKER = new Field.Message(262);
         Field.Message RENEW_TOKEN = new Field.Message(291);
+        Field.Message CLASSIFY = new Field.Message(400);
     }
 
     interface ClientFrame {
@@ -615,6 +625,22 @@ final class Wire {
         Field.Message XIDS = new Field.Message(1);
     }
 
+    interface Script {
+        Field.Text SETTINGS = new Field.Text(1);
+        Field.Text BEGIN = new Field.Text(2);
+        Field.Text OPEN = new Field.Text(3);
+        Field.Text MARK = new Field.Text(4);
+        Field.Text CLOSE = new Field.Text(5);
+        Field.Text COMMIT = new Field.Text(6);
+        Field.Text UNDO = new Field.Text(7);
+        Field.Text ROLL_BACK = new Field.Text(8);
+        Field.Text ABORT = new Field.Text(9);
+        Field.Text FIND_MARK = new Field.Text(10);
+        Field.Text REQUIRE_IDLE = new Field.Text(11);
+        Field.Flag XA = new Field.Flag(12);
+        Field.Number STATEMENT_BYTES_MAX = new Field.Number(13);
+    }
+
     interface Enlisted {
         Field.Message XID = new Field.Message(1);
         Field.Message RESOURCE = new Field.Message(2);
@@ -623,6 +649,8 @@ final class Wire {
         Field.Flag NEEDS_CLOSING = new Field.Flag(5);
         Field.Text OUTAGE_ERRORS = new Field.Text(6);
         Field.Text MESSAGE_ERRORS = new Field.Text(7);
+        Field.Message SCRIPT = new Field.Message(8);
+        Field.Message SCRIPT_WITHOUT_XA = new Field.Message(9);
     }
 
     interface Go {
@@ -646,6 +674,10 @@ final class Wire {
         Field.Flag ROWS_STORED = new Field.Flag(6);
         Field.Message BLAME = new Field.Message(7);
         Field.Flag DELAYED = new Field.Flag(8);
+        Field.Flag RETRYABLE = new Field.Flag(9);
+        Field.Flag CONFLICT = new Field.Flag(10);
+        Field.Flag ENDED_BY_PROGRAM = new Field.Flag(11);
+        Field.Text ADVICE = new Field.Text(12);
     }
 
     interface Exported {
@@ -792,6 +824,14 @@ final class Wire {
         int OVERSIZED = 4;
         int CONFLICT = 5;
         int SCHEMA = 6;
+    }
+
+    interface DatabaseErrorStep {
+        int WORK = 0;
+        int OPEN = 1;
+        int CLOSE = 2;
+        int COMMIT = 3;
+        int ROLL_BACK = 4;
     }
 
     interface EnlistMarker {
