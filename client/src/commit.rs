@@ -284,7 +284,7 @@ impl Ending {
     async fn send_rollback(&self, blame: v1::Blame) -> Result<AppliedBlame, RequestError> {
         if self.may_have_committed {
             // The server would believe a rollback (P11).
-            let report = v1::ReportOutcome { gtrid: self.id.to_string(), committed: false, ahead: false };
+            let report = v1::ReportOutcome { gtrid: self.id.to_string(), committed: false, ahead: false, blame: None };
             let late = |_| RequestError::Lost { server: self.session.server().clone(), cause: Cause::TimedOut };
             let answer = timeout(OUTCOME_ASKED_FOR, self.session.send_request(Ask::ReportOutcome(report))).await;
             let outcome = expect_response!(self.session, answer.map_err(late)??, Outcome, "report")?;
@@ -396,7 +396,7 @@ impl Ending {
         reach(CrashPoint::ClientDecided);
         if let Decision::Fenced = decision {
             // The row that the coordinator wrote has decided. There is no need to wait for its answer.
-            let report = v1::ReportOutcome { gtrid: self.id.to_string(), committed: false, ahead: false };
+            let report = v1::ReportOutcome { gtrid: self.id.to_string(), committed: false, ahead: false, blame: None };
             self.session.tell(Ask::ReportOutcome(report));
             return CommitOutcome::RolledBack { why: RollbackCause::Fenced { resource } };
         }
@@ -424,7 +424,7 @@ impl Ending {
         let ahead = decided.is_some();
         let reporting = async {
             loop {
-                let ask = v1::ReportOutcome { gtrid: self.id.to_string(), committed, ahead };
+                let ask = v1::ReportOutcome { gtrid: self.id.to_string(), committed, ahead, blame: None };
                 let asked = self.session.start_ask(Ask::ReportOutcome(ask), None).await;
                 if let Some(decided) = decided.take() {
                     // The caller may be gone.

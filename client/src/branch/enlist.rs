@@ -34,8 +34,7 @@ impl Enlisted {
             gtrid: id.to_string(),
             resource: name.as_str().to_owned(),
             dependent,
-            marker: 0,
-            anchor: None,
+            ..v1::Enlist::default()
         };
         let answer = session.send_request(Ask::Enlist(ask)).await?;
         let wire = expect_response!(session, answer, Enlisted, "enlist")?;

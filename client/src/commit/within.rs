@@ -91,7 +91,7 @@ impl Ending {
         let unprepared = || RollbackCause::OtherRole { text: NOT_PREPARED };
         let cause = failure.as_ref().map(|it| it.cause.clone()).or_else(|| (!within.is_prepared()).then(unprepared));
         let ask = match (&cause, failure) {
-            (None, _) => Ask::ReportOutcome(v1::ReportOutcome { gtrid, committed: false, ahead: false }),
+            (None, _) => Ask::ReportOutcome(v1::ReportOutcome { gtrid, committed: false, ahead: false, blame: None }),
             (Some(_), failure) => {
                 let blame =
                     failure.map_or_else(|| v1::Blame::unknown(NOT_PREPARED.to_owned()), |it| self.blame_of(&it));

@@ -28,7 +28,7 @@ impl Handfast {
     #[doc(hidden)]
     pub async fn was_delegated(&self, id: GlobalId) -> Result<bool, RequestError> {
         // The server refuses a report on any other transaction (P5).
-        let report = v1::ReportOutcome { gtrid: id.to_string(), committed: false, ahead: false };
+        let report = v1::ReportOutcome { gtrid: id.to_string(), committed: false, ahead: false, blame: None };
         match self.session.send_request(Ask::ReportOutcome(report)).await {
             Err(error) if matches!(error.code(), Some(RefusalCode::TransactionNotActive | RefusalCode::Invalid)) => {
                 Ok(false)

@@ -230,8 +230,13 @@ impl Transaction {
             Enlisted::ask(session, self.id, dependent, &joining.name).await?;
         }
         let marker = v1::enlist::Marker::Within.into();
-        let ask =
-            v1::Enlist { gtrid: self.id.to_string(), resource: resource.to_string(), dependent, marker, anchor: None };
+        let ask = v1::Enlist {
+            gtrid: self.id.to_string(),
+            resource: resource.to_string(),
+            dependent,
+            marker,
+            ..v1::Enlist::default()
+        };
         expect_response!(session, session.send_request(Ask::Enlist(ask)).await?, Enlisted, "within")
     }
 

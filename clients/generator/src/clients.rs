@@ -20,7 +20,7 @@ const REPLIES: &str = "refusal done welcome queues purged sent staged producer r
 pub const PYTHON: Client = Client {
     path: "clients/python/src/handfast/_wire.py",
     more_requests: "branch_prepare branch_commit branch_recover show_dead_letter return_dead_letters list_members
-        list_keys list_anchors discard_sends show_resource",
+        list_keys list_anchors discard_sends show_resource remove_message",
     more_replies: "voted branches members keys anchors received_ahead resources",
     comment: "#",
     write: python::write,

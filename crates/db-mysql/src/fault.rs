@@ -17,6 +17,9 @@ pub enum StatementStage {
     Ran,
 }
 
+/// A row that has changed since the snapshot, a deadlock, and a conflict with another node of the cluster.
+const CONFLICTS: [u16; 3] = [1020, 1213, 3101];
+
 /// Returns whether a MariaDB or MySQL error counts against the current message. It does, unless the work was cancelled
 /// or the error is a known environmental one (connection, lock, resources, schema).
 pub fn blame_of_mysql(error: &Error) -> Blame {
@@ -30,11 +33,15 @@ pub fn is_of_schema(error: &Error) -> bool {
 
 pub fn classify(error: ReportedError<'_>) -> Option<ErrorClass> {
     let (lists, number) = (&RECIPE.blame, u16::try_from(error.number?).ok()?);
-    if is_listed(&lists.schema, &number.to_string(), error.message) {
+    if error.may_be_listed(&lists.schema, &number.to_string()) {
         return Some(if lists.world.contains(&number) { ErrorClass::Storage } else { ErrorClass::Schema });
     }
     if number == DATA_TRUNCATED {
-        return Some(ErrorClass::LabelOrValue);
+        return Some(if error.is_withheld { ErrorClass::Schema } else { ErrorClass::LabelOrValue });
+    }
+    // Frameworks report their failed rollback to a savepoint in place of the deadlock that has removed it.
+    if CONFLICTS.contains(&number) || (lists.misuse.contains(&number) && error.message.starts_with("SAVEPOINT ")) {
+        return Some(ErrorClass::Conflict);
     }
     let classes = [
         (&lists.misuse, ErrorClass::Misuse),

@@ -6,6 +6,7 @@
 //! option_file, protection, relay   reads the TLS options and sets up TLS
 //! client        runs a transaction's statements and ends its branch
 //! recipe, run   the SQL that begins and ends a branch, sent in batches
+//! script        the SQL of a transaction on an application's connection
 //! xa            lists the prepared branches
 //! fault         classifies errors (P22)
 //! values        binds message values to statement parameters
@@ -26,6 +27,7 @@ mod protection;
 mod recipe;
 mod relay;
 mod run;
+mod script;
 mod tables;
 mod values;
 mod xa;
@@ -34,13 +36,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use handfast_db::script::{Join, Script, ScriptFault, Step};
 use handfast_db::sql::Dialect;
 use handfast_db::{
     AdminConnection, AdminError, AnchorSql, BranchStatus, Columns, ConnectionPool, Database, Driver, ErrorClass,
     ErrorCodes, Finding, InstallError, Installed, JoinError, Reader, Registration, Repair, RepairError, ReportedError,
-    Secrets, Target, WithinSql,
+    Secrets, Target, WithinCaller, WithinSql,
 };
-use handfast_protocol::marker::Anchor;
 use handfast_protocol::{CallFailed, DefaultDatabaseCheck, GlobalId, PreparedName, Resource, ResourceKind};
 
 use address::SCHEMES;
@@ -88,8 +90,20 @@ impl Database for Mysql {
         Ok(Box::new(MysqlAdmin::connect(address, within).await?))
     }
 
-    fn within_sql(&self, resource: &Resource, id: GlobalId, _number: u32, anchor: Option<Anchor>) -> WithinSql {
-        coordinator::within_sql(resource, id, anchor.is_some())
+    fn within_sql(&self, resource: &Resource, id: GlobalId, _number: u32, caller: WithinCaller) -> WithinSql {
+        coordinator::within_sql(resource, id, caller)
+    }
+
+    fn join_script(&self, join: Join<'_>) -> Option<Script> {
+        Some(script::join(join))
+    }
+
+    fn script_fault(&self, error: ReportedError<'_>, step: Step) -> Option<ScriptFault> {
+        script::fault(error, step)
+    }
+
+    fn proves_rollback(&self, error: ReportedError<'_>) -> bool {
+        error.number.is_some_and(script::proves_rollback)
     }
 
     fn join_probe(&self, resource: &Resource, id: GlobalId) -> Option<String> {

@@ -57,7 +57,7 @@ fn outage_lists(dialect: &Dialect) -> [(Vec<String>, ErrorClass); 2] {
 pub fn classify(error: ReportedError<'_>, dialect: &Dialect) -> Option<ErrorClass> {
     let (state, native) = (error.sqlstate.to_owned(), error.number.unwrap_or_default());
     for (list, class) in outage_lists(dialect) {
-        if [&state, &native.to_string()].iter().any(|code| is_listed(&list, code, error.message)) {
+        if [&state, &native.to_string()].iter().any(|code| error.may_be_listed(&list, code)) {
             return Some(class);
         }
     }
@@ -212,13 +212,13 @@ mod tests {
             ("25000", 0, Some(ErrorClass::Misuse)),
             ("HY000", 12541, None),
         ] {
-            let error = ReportedError { sqlstate, number: Some(number), routine: "", message: "" };
+            let error = ReportedError { sqlstate, number: Some(number), ..ReportedError::default() };
             assert_eq!(classify(error, &oracle), class, "{error:?}");
         }
         for (message, class) in
             [("syntax error at end of input", Some(ErrorClass::Schema)), ("ltree syntax error at character 4", None)]
         {
-            let error = ReportedError { sqlstate: "42601", number: None, routine: "", message };
+            let error = ReportedError { sqlstate: "42601", message, ..ReportedError::default() };
             assert_eq!(classify(error, &oracle), class, "{message}");
         }
     }

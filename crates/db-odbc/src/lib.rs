@@ -30,12 +30,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use handfast_db::script::{ScriptFault, Step};
 use handfast_db::{
     AdminConnection, AdminError, AnchorSql, BranchStatus, Columns, ConnectionPool, Database, Driver, ErrorClass,
     ErrorCodes, Finding, InstallError, Installed, JoinError, OutboxSyntax, Reader, Registration, Repair, RepairError,
-    ReportedError, Secrets, Target, WithinSql,
+    ReportedError, Secrets, Target, WithinCaller, WithinSql,
 };
-use handfast_protocol::marker::{Anchor, ROLLED_BACK};
+use handfast_protocol::marker::ROLLED_BACK;
 use handfast_protocol::{CallFailed, GlobalId, Resource, ResourceKind};
 
 pub use address::Address;
@@ -77,8 +78,8 @@ impl Database for Odbc {
         Arc::new(coordinator::OdbcDriver::new(of, secrets, member))
     }
 
-    fn within_sql(&self, resource: &Resource, id: GlobalId, _number: u32, anchor: Option<Anchor>) -> WithinSql {
-        Sql::of_or_generic(resource).within(id, anchor)
+    fn within_sql(&self, resource: &Resource, id: GlobalId, _number: u32, caller: WithinCaller) -> WithinSql {
+        Sql::of_or_generic(resource).within(id, caller.anchor())
     }
 
     fn absence_sql(&self, resource: &Resource, id: GlobalId) -> Option<String> {
@@ -91,6 +92,11 @@ impl Database for Odbc {
 
     fn classify(&self, error: ReportedError<'_>, resource: Option<&Resource>) -> Option<ErrorClass> {
         failure::classify(error, &Sql::of_or_generic(resource?).dialect)
+    }
+
+    /// The closing SQL violates a constraint if the marker is gone (P138).
+    fn script_fault(&self, error: ReportedError<'_>, step: Step) -> Option<ScriptFault> {
+        (step == Step::Commit && error.sqlstate == "23502").then_some(ScriptFault::Ended)
     }
 
     fn error_codes(&self, resource: &Resource) -> ErrorCodes {

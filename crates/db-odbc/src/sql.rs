@@ -105,7 +105,7 @@ impl Sql {
             closing.insert(0, self.require_row(id, COMMITTED));
         }
         let probe = self.named(&format!("{INSERT} SELECT {key}, '{COMMITTED}', 0 FROM {{resource}} WHERE 1 = 0"));
-        WithinSql { needs_closing: !closing.is_empty(), opening, closing, probe }
+        WithinSql { needs_closing: !closing.is_empty(), opening, closing, probe, ..WithinSql::default() }
     }
 
     pub fn absence(&self, id: GlobalId) -> Option<String> {

@@ -4,6 +4,7 @@
 //! connect       connects to one of the servers in an address, with TLS and passwords (S13)
 //! client        runs a transaction's statements and ends its branch
 //! recipe        the SQL that begins and ends a branch
+//! script        the SQL of a transaction on an application's connection
 //! values        binds message values to statement parameters
 //! coordinator   attaches, recovers, completes and cleans up without the application (D9)
 //! ```
@@ -14,19 +15,20 @@ mod connect;
 mod coordinator;
 pub mod limits;
 mod recipe;
+mod script;
 mod values;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use handfast_db::script::{Join, Script, ScriptFault, Step};
 use handfast_db::sql::Dialect;
 use handfast_db::{
     AdminConnection, AdminError, AnchorSql, BranchStatus, Columns, ConnectionPool, Database, Driver, ErrorClass,
     ErrorCodes, Finding, InstallError, Installed, JoinError, Reader, Registration, Repair, RepairError, ReportedError,
-    Secrets, Target, WithinSql,
+    Secrets, Target, WithinCaller, WithinSql,
 };
-use handfast_protocol::marker::Anchor;
 use handfast_protocol::{CallFailed, GlobalId, PreparedName, Resource, ResourceKind, SchemaName};
 
 use admin::PostgresAdmin;
@@ -76,8 +78,20 @@ impl Database for Postgres {
         Ok(Box::new(PostgresAdmin::connect(address, within).await?))
     }
 
-    fn within_sql(&self, resource: &Resource, id: GlobalId, number: u32, anchor: Option<Anchor>) -> WithinSql {
-        coordinator::within_sql(resource, id, number, anchor)
+    fn within_sql(&self, resource: &Resource, id: GlobalId, number: u32, caller: WithinCaller) -> WithinSql {
+        coordinator::within_sql(resource, id, number, caller)
+    }
+
+    fn join_script(&self, join: Join<'_>) -> Option<Script> {
+        Some(script::join(join))
+    }
+
+    fn script_fault(&self, error: ReportedError<'_>, step: Step) -> Option<ScriptFault> {
+        script::fault(error, step)
+    }
+
+    fn proves_rollback(&self, error: ReportedError<'_>) -> bool {
+        script::proves_rollback(error.sqlstate)
     }
 
     fn join_probe(&self, resource: &Resource, id: GlobalId) -> Option<String> {

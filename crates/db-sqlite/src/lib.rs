@@ -4,6 +4,7 @@
 //! ```text
 //! client         runs a transaction's statements and ends its branch
 //! recipe         the SQL that begins and ends a branch
+//! script         the SQL of a transaction on an application's connection
 //! values         binds message values to statement parameters
 //! coordinator    attaches, recovers and cleans up without the application (D9)
 //! file_identity  detects that the database file was replaced
@@ -17,6 +18,7 @@ mod coordinator;
 mod file_identity;
 pub mod limits;
 mod recipe;
+mod script;
 mod values;
 #[cfg(unix)]
 mod wal_files;
@@ -34,13 +36,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use handfast_db::script::{Join, Script, ScriptFault, Step};
 use handfast_db::sql::Dialect;
 use handfast_db::{
     AdminConnection, AdminError, AnchorSql, BranchStatus, Columns, ConnectionPool, Database, Driver, ErrorClass,
     ErrorCodes, Finding, InstallError, Installed, JoinError, OutboxSyntax, Reader, Registration, Repair, RepairError,
-    ReportedError, Secrets, Target, WithinSql,
+    ReportedError, Secrets, Target, WithinCaller, WithinSql,
 };
-use handfast_protocol::marker::{Anchor, ROLLED_BACK};
+use handfast_protocol::marker::ROLLED_BACK;
 use handfast_protocol::{CallFailed, GlobalId, Resource, ResourceKind};
 
 use admin::SqliteAdmin;
@@ -93,9 +96,20 @@ impl Database for Sqlite {
         Ok(Box::new(SqliteAdmin::open(Path::new(address))?))
     }
 
-    /// A numeric column holds a float for a number with a point. A text keeps the digits.
-    fn within_sql(&self, resource: &Resource, id: GlobalId, _number: u32, anchor: Option<Anchor>) -> WithinSql {
-        coordinator::within_sql(resource, id, anchor)
+    fn within_sql(&self, resource: &Resource, id: GlobalId, _number: u32, caller: WithinCaller) -> WithinSql {
+        coordinator::within_sql(resource, id, caller)
+    }
+
+    fn join_script(&self, join: Join<'_>) -> Option<Script> {
+        Some(script::join(join))
+    }
+
+    fn script_fault(&self, error: ReportedError<'_>, step: Step) -> Option<ScriptFault> {
+        script::fault(error, step)
+    }
+
+    fn proves_rollback(&self, error: ReportedError<'_>) -> bool {
+        error.number.is_some_and(script::proves_rollback)
     }
 
     fn absence_sql(&self, _resource: &Resource, id: GlobalId) -> Option<String> {
@@ -123,6 +137,7 @@ impl Database for Sqlite {
         OutboxSyntax { lock_clause: String::new(), ..OutboxSyntax::default() }
     }
 
+    /// A numeric column holds a float for a number with a point. A text keeps the digits.
     fn columns(&self) -> Columns {
         Columns { position: "integer primary key autoincrement", exact: "text", integer: "bigint", text: "text" }
     }

@@ -16,3 +16,9 @@ pub const WRITER_AWAITED_FOR: Duration = Duration::from_millis(50);
 
 /// The pause between two looks at the write lock.
 pub const WRITER_POLLED_EVERY: Duration = Duration::from_millis(2);
+
+/// From this size of the WAL on, a checkpoint holds up the writers. It is four times SQLite's own threshold.
+pub const WAL_PAGES_TARGET: i64 = 4_000;
+
+/// How long such a checkpoint waits for the writer, and for each reader. The next health check tries again.
+pub const CHECKPOINT_WAITS_FOR: Duration = Duration::from_millis(100);

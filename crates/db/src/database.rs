@@ -5,19 +5,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use handfast_protocol::marker::Anchor;
 use handfast_protocol::{CallFailed, GlobalId, PreparedName, Resource, ResourceKind, SchemaName};
 
 use crate::admin::{AdminConnection, AdminError, Columns};
 use crate::branch::{ConnectionPool, JoinError};
 use crate::branch_status::BranchStatus;
 use crate::driver::Driver;
-use crate::early::{AnchorSql, WithinSql};
+use crate::early::{AnchorSql, WithinCaller, WithinSql};
 use crate::error_class::{ErrorClass, ReportedError};
 use crate::fault::ErrorCodes;
 use crate::findings::{Finding, Target};
 use crate::reader::Reader;
 use crate::registration::{InstallError, Installed, Registration, Repair, RepairError};
+use crate::script::{Join, Script, ScriptFault, Step};
 use crate::secrets::Secrets;
 use crate::sql::Dialect;
 
@@ -77,7 +77,22 @@ pub trait Database: Debug + Send + Sync {
     fn driver(&self, of: &Resource, secrets: &Secrets, member: u64) -> Arc<dyn Driver>;
 
     /// The SQL of `within` at a last resource. No other unfinished transaction there has this `number`.
-    fn within_sql(&self, resource: &Resource, id: GlobalId, number: u32, anchor: Option<Anchor>) -> WithinSql;
+    fn within_sql(&self, resource: &Resource, id: GlobalId, number: u32, caller: WithinCaller) -> WithinSql;
+
+    /// `None` if a connection to this database cannot join.
+    fn join_script(&self, _join: Join<'_>) -> Option<Script> {
+        None
+    }
+
+    /// Recognizes an error that a check or a guard of the script has raised.
+    fn script_fault(&self, _error: ReportedError<'_>, _step: Step) -> Option<ScriptFault> {
+        None
+    }
+
+    /// Whether a script's `commit` that has failed with this error has certainly not committed (P241).
+    fn proves_rollback(&self, _error: ReportedError<'_>) -> bool {
+        false
+    }
 
     /// A statement that fails at a copy of the database, whatever role a joined connection has (P161).
     fn join_probe(&self, _resource: &Resource, _id: GlobalId) -> Option<String> {

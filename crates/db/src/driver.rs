@@ -10,6 +10,8 @@ use handfast_protocol::{CallFailed, Identity, Resource, ResourceRequest, Resourc
 use tokio::sync::watch;
 use uuid::Uuid;
 
+use crate::script::Instance;
+
 /// The coordinator's interface to one resource. A driver holds only connections: it makes no decisions, keeps no
 /// transaction state, and may be dropped at any time.
 #[async_trait]
@@ -34,9 +36,8 @@ pub trait Driver: Send + Sync {
         Ok(())
     }
 
-    /// Whether other instances take commits for this database too, as in a Galera cluster. They are no copies (P160).
-    fn is_multi_primary(&self) -> bool {
-        false
+    fn instance(&self) -> Instance {
+        Instance::default()
     }
 
     /// The time since the database's last start or crash recovery, if it tells that.

@@ -8,9 +8,11 @@ use std::sync::LazyLock;
 use handfast_protocol::marker::{Anchor, COMMITTED, COPY_ERROR, ROLLED_BACK};
 use handfast_protocol::{GlobalId, MarkerState, Outcome, Resource};
 
+use crate::script::{Guard, Script};
+
 /// The statements that a client runs in order, through any framework. Each is a single statement without parameters or
 /// results, and has no character that a framework could take for a parameter.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct WithinSql {
     /// Runs before the work, and inserts the marker row.
     pub opening: Vec<String>,
@@ -22,6 +24,29 @@ pub struct WithinSql {
     /// No client may leave out the closing SQL. Where a check can take an absent marker for an open one, only that
     /// shows that it is gone.
     pub needs_closing: bool,
+    /// The settings of the connection, and with a guard, what ends the transaction.
+    pub script: Script,
+}
+
+/// Who calls `within`.
+#[derive(Debug, Clone, Copy)]
+pub enum WithinCaller {
+    /// A transaction of the program.
+    Program,
+    /// A call that begins its own transaction, and has set an anchor (P137).
+    Anchored(Anchor),
+    /// A worker, whose adapter owns the database's transaction.
+    Worker(Guard),
+}
+
+impl WithinCaller {
+    pub fn anchor(self) -> Option<Anchor> {
+        if let WithinCaller::Anchored(anchor) = self { Some(anchor) } else { None }
+    }
+
+    pub fn guard(self) -> Option<Guard> {
+        if let WithinCaller::Worker(guard) = self { Some(guard) } else { None }
+    }
 }
 
 /// The statements of an anchor (P137), in which a client replaces `{slot}` and `{token}`.

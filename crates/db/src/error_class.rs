@@ -1,13 +1,25 @@
 //! The errors that programs report with a rollback, and the classes into which each database sorts them (P170). A
 //! trigger knows more about its statements, and uses [`crate::Fault`].
 
+use crate::fault::is_listed;
+
 /// A database's error, as far as the program's driver shows it. A text is empty if it is not known.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 pub struct ReportedError<'e> {
     pub sqlstate: &'e str,
     pub number: Option<i32>,
     pub routine: &'e str,
     pub message: &'e str,
+    /// The message may quote an encrypted one, so it has at most a word of the script (S24).
+    pub is_withheld: bool,
+}
+
+impl ReportedError<'_> {
+    /// Like [`is_listed`]. Without the message, the code suffices.
+    pub fn may_be_listed(&self, entries: &[String], code: &str) -> bool {
+        let has_code = |entry: &String| entry.split(' ').next() == Some(code);
+        if self.is_withheld { entries.iter().any(has_code) } else { is_listed(entries, code, self.message) }
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,9 +39,9 @@ pub enum ErrorClass {
     Timeout,
     /// The database has ended the session, because the program was too slow or a statement was too large.
     SessionLimit,
-    /// The database is unavailable, or the work conflicts with other work.
+    /// The database is unavailable, or a lock is not.
     Environment,
-    /// An optimistic lock has failed.
+    /// The work has lost against concurrent work: a deadlock, a serialization failure or an optimistic lock.
     Conflict,
     /// The statement does not suit the state of the transaction, or is not supported.
     Misuse,

@@ -63,6 +63,7 @@ mod recipe;
 mod registration;
 mod rollback;
 mod rows;
+pub mod script;
 mod secret_files;
 mod secrets;
 mod service_key;
@@ -84,7 +85,8 @@ pub use causes::with_causes;
 pub use database::{Database, OutboxSyntax};
 pub use driver::{CallError, Class, Driver};
 pub use early::{
-    AnchorSql, WithinSql, copy_error, fenced_outcomes, insert_marker, marker_states, presence_key, read_outcome,
+    AnchorSql, WithinCaller, WithinSql, copy_error, fenced_outcomes, insert_marker, marker_states, presence_key,
+    read_outcome,
 };
 pub use error_class::{ErrorClass, ReportedError};
 pub use error_code::{code_only, without_text, without_values};

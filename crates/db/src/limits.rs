@@ -2,6 +2,10 @@
 
 use std::time::Duration;
 
+/// A database's own time limits end this long after the transaction's timeout, so that the client ends it first, with a
+/// better error (P243).
+pub const DATABASE_LIMIT_GRACE: Duration = Duration::from_secs(2);
+
 // Limits for the coordinator.
 
 /// The timeout of one [`crate::Driver::call`]. The coordinator retries afterwards.

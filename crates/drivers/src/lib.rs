@@ -27,8 +27,8 @@ use handfast_protocol::{CallFailed, Resource, ResourceKind, ResourceRequest, Res
 
 pub use handfast_db::{
     AnchorSql, BranchStatus, Database, Driver, ErrorClass, Finding, InstallError, Installed, Registration, Repair,
-    RepairError, ReportedError, Secrets, Target, WithinSql, address_to_register, conformance, read_secret_file,
-    service_key,
+    RepairError, ReportedError, Secrets, Target, WithinCaller, WithinSql, address_to_register, conformance,
+    read_secret_file, script, service_key,
 };
 pub use pool::Drivers;
 

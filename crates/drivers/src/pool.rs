@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use handfast_db::limits::CALL_TIMEOUT;
+use handfast_db::script::Instance;
 use handfast_db::{
     BranchStatus, CallError, Driver, Finding, InstallError, Installed, Registration, Secrets, Target, catch_panic,
 };
@@ -163,9 +164,8 @@ impl Drivers {
         timeout(CALL_TIMEOUT, catch_panic(driver.uptime())).await.ok()?.ok()?
     }
 
-    /// See [`Driver::is_multi_primary`].
-    pub fn is_multi_primary(&self, resource: &Resource) -> bool {
-        self.lock().get(&resource.name).is_some_and(|ready| ready.driver.is_multi_primary())
+    pub fn instance(&self, resource: &ResourceName) -> Instance {
+        self.lock().get(resource).map(|ready| ready.driver.instance()).unwrap_or_default()
     }
 
     /// See [`Driver::has_standbys`].

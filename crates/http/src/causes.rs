@@ -47,6 +47,15 @@ impl From<DatabaseError> for v1::DatabaseError {
             ErrorCondition::Oversized => Condition::Oversized,
             ErrorCondition::Conflict => Condition::Conflict,
         };
-        v1::DatabaseError { condition: condition.into(), database, resource, sqlstate, number, routine, message }
+        v1::DatabaseError {
+            condition: condition.into(),
+            database,
+            resource,
+            sqlstate,
+            number,
+            routine,
+            message,
+            ..Default::default()
+        }
     }
 }

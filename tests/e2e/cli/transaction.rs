@@ -72,7 +72,7 @@ async fn p11_another_session_cannot_decide_the_outcome() {
     let (client, gtrid) = Session::at_commit_point(server.url()).await;
     let mut other = Session::open(server.url()).await;
     assert!(matches!(other.request(commit(&gtrid, &[])).await, Answer::Refusal(_)));
-    let report = v1::ReportOutcome { gtrid, committed: true, ahead: false };
+    let report = v1::ReportOutcome { gtrid, committed: true, ahead: false, blame: None };
     other.send(Ask::ReportOutcome(report)).await;
     assert_eq!(server.queue("orders")["in_doubt"], 1, "the message is as it was");
     drop(client);
@@ -95,8 +95,7 @@ async fn an_undelivered_decision_is_reported() {
         panic!()
     };
     let gtrid = begun.gtrid;
-    let enlist =
-        v1::Enlist { gtrid: gtrid.clone(), resource: "ledger".to_owned(), dependent: 0, marker: 0, anchor: None };
+    let enlist = v1::Enlist { gtrid: gtrid.clone(), resource: "ledger".to_owned(), ..v1::Enlist::default() };
     assert!(matches!(session.request(Ask::Enlist(enlist)).await, Answer::Enlisted(_)));
     postgres.kill();
     assert!(matches!(session.request(commit(&gtrid, &["ledger"])).await, Answer::Outcome(_)));

@@ -73,8 +73,7 @@ impl Session {
             panic!("it begins")
         };
         let gtrid = begun.gtrid;
-        let enlist =
-            v1::Enlist { gtrid: gtrid.clone(), resource: "ledger".to_owned(), dependent: 0, marker: 0, anchor: None };
+        let enlist = v1::Enlist { gtrid: gtrid.clone(), resource: "ledger".to_owned(), ..v1::Enlist::default() };
         assert!(matches!(session.request(Ask::Enlist(enlist)).await, Answer::Enlisted(_)));
         let transaction = Some(v1::Transaction { name: Some(v1::transaction::Name::Gtrid(gtrid.clone())) });
         let receive =

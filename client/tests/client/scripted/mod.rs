@@ -196,8 +196,7 @@ impl Peer {
                 gtrid: gtrid.to_string(),
                 resource: resource.name.clone(),
                 dependent: 0,
-                marker: 0,
-                anchor: None
+                ..v1::Enlist::default()
             })
         );
         let xid = gtrid.branch(Bqual::new(resource.name.clone()).unwrap());
@@ -219,12 +218,14 @@ impl Peer {
     }
 
     pub async fn expect_report(&mut self, gtrid: GlobalId, committed: bool) -> u64 {
-        self.expect_report_of(v1::ReportOutcome { gtrid: gtrid.to_string(), committed, ahead: false }).await
+        self.expect_report_of(v1::ReportOutcome { gtrid: gtrid.to_string(), committed, ahead: false, blame: None })
+            .await
     }
 
     /// Expects the report of a client that does not wait for phase two.
     pub async fn expect_report_ahead(&mut self, gtrid: GlobalId) -> u64 {
-        self.expect_report_of(v1::ReportOutcome { gtrid: gtrid.to_string(), committed: true, ahead: true }).await
+        self.expect_report_of(v1::ReportOutcome { gtrid: gtrid.to_string(), committed: true, ahead: true, blame: None })
+            .await
     }
 
     async fn expect_report_of(&mut self, report: v1::ReportOutcome) -> u64 {

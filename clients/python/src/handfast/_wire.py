@@ -569,6 +569,14 @@ class ListSigningKeys(Ask):
 
 
 @dataclasses.dataclass
+class RemoveMessage(Ask):
+    ASKS = 224
+    id: str = protobuf.plain(1, str)
+    queue: str | None = protobuf.optional(2, str)
+    place: MessageKey | None = protobuf.optional(3, MessageKey)
+
+
+@dataclasses.dataclass
 class ShowResource(Ask):
     ASKS = 230
     name: str = protobuf.plain(1, str)

@@ -4,21 +4,26 @@
 use handfast_db::{WithinSql, copy_error};
 use handfast_protocol::{DefaultDatabaseCheck, Resource};
 
-use super::early::{fail_if, lacks_server};
+use super::early::{fail_if, failure_if, lacks_server};
 use crate::address::MysqlAddress;
 use crate::tables::unquoted;
 
 /// The check of a joined database, which follows the application's work.
-pub fn check_sql(DefaultDatabaseCheck { id, resource }: &DefaultDatabaseCheck) -> String {
-    fail_if(
-        &is_elsewhere(resource),
-        &format!("concat({}, ' at {}, namely ', DATABASE())", copy_error(*id), resource.name),
-    )
+pub fn check_sql(check: &DefaultDatabaseCheck) -> String {
+    format!("SET {}", assignment(check))
+}
+
+fn assignment(DefaultDatabaseCheck { id, resource }: &DefaultDatabaseCheck) -> String {
+    let error = format!("concat({}, ' at {}, namely ', DATABASE())", copy_error(*id), resource.name);
+    failure_if(&is_elsewhere(resource), &error)
 }
 
 pub fn check_within(check: &DefaultDatabaseCheck, sql: &mut WithinSql) {
-    // An application that ignores the error must not commit a marker row.
-    sql.opening.insert(0, check_sql(check));
+    // An application that ignores the error must not commit a marker row. A worker's guards save the round trip.
+    match sql.opening.iter_mut().find(|statement| statement.contains("autocommit = 0")) {
+        Some(guards) => *guards += &format!(", {}", assignment(check)),
+        None => sql.opening.insert(0, check_sql(check)),
+    }
     // A client rejects its messages if the closing SQL fails, and the probe works (P129).
     let fails = format!("{} OR {}", lacks_server(&check.resource), is_elsewhere(&check.resource));
     sql.probe = fail_if(&fails, &copy_error(check.id));

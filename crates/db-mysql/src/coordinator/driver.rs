@@ -1,8 +1,9 @@
 //! Carries out the coordinator's requests, for a last resource and for a two-phase resource.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
 
 use async_trait::async_trait;
+use handfast_db::script::Instance;
 use handfast_db::{Driver, Secrets, Sessions};
 use handfast_protocol::{CallFailed, Identity, Outcome, Resource, ResourceRequest, ResourceResponse};
 
@@ -23,7 +24,7 @@ pub struct MysqlDriver {
     instance_lock: InstanceLock,
     restores: Restores,
     engines: Engines,
-    is_multi_primary: AtomicBool,
+    instance: Mutex<Instance>,
 }
 
 impl MysqlDriver {
@@ -36,7 +37,7 @@ impl MysqlDriver {
             instance_lock,
             restores: Restores::default(),
             engines: Engines::default(),
-            is_multi_primary: AtomicBool::new(false),
+            instance: Mutex::default(),
         }
     }
 
@@ -65,7 +66,8 @@ impl MysqlDriver {
         match request {
             ResourceRequest::Attach { identity, adopt } => {
                 self.restores.check(session, resource).await?;
-                self.is_multi_primary.store(session.is_multi_primary().await?, Ordering::Relaxed);
+                let instance = session.instance().await?;
+                *self.instance.lock().unwrap_or_else(PoisonError::into_inner) = instance;
                 let verdict = self.instance_lock.attach(session, identity, adopt).await?;
                 Ok(verdict.response((!is_last).then_some(PREPARED_BRANCHES_MAX)))
             }
@@ -129,8 +131,8 @@ impl Driver for MysqlDriver {
         self.sessions.within_time(self.search_tables()).await
     }
 
-    fn is_multi_primary(&self) -> bool {
-        self.is_multi_primary.load(Ordering::Relaxed)
+    fn instance(&self) -> Instance {
+        *self.instance.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     async fn stand_by(&self, identity: Identity) -> Result<ResourceResponse, CallFailed> {

@@ -2,23 +2,32 @@
 
 use std::collections::BTreeSet;
 
-use handfast_db::{AnchorSql, WithinSql, copy_error, insert_marker, marker_states, presence_key};
+use handfast_db::script::{Guard, statements};
+use handfast_db::{AnchorSql, WithinCaller, WithinSql, copy_error, insert_marker, marker_states, presence_key};
 use handfast_protocol::{GlobalId, MarkerState, Resource};
 use mysql_async::prelude::Queryable;
 
 use super::failure::Failure;
 use super::session::Session;
+use crate::script;
 use crate::tables::Tables;
 
 /// Outside a transaction, the savepoint is gone before its release, so the marker is not inserted. An anchored call
 /// does without: it may run beside other code of the application, whose later savepoints the release would drop.
-pub fn within_sql(resource: &Resource, id: GlobalId, is_anchored: bool) -> WithinSql {
+pub fn within_sql(resource: &Resource, id: GlobalId, caller: WithinCaller) -> WithinSql {
     let tables = Tables::of(resource);
     let gtrid = format!("X'{}'", id.to_gtrid());
-    let insert = insert_marker((&tables.outcome, &tables.resource), resource, &gtrid, "", None);
-    let test: &[&str] = if is_anchored { &[] } else { &["SAVEPOINT handfast", "RELEASE SAVEPOINT handfast"] };
-    let opening = test.iter().map(ToString::to_string).chain([insert]).collect();
-    WithinSql { opening, closing: Vec::new(), probe: probe(resource, id), needs_closing: false }
+    let mut sql = WithinSql { probe: probe(resource, id), ..WithinSql::default() };
+    if caller.anchor().is_none() {
+        sql.opening = statements(["SAVEPOINT handfast", "RELEASE SAVEPOINT handfast"]);
+    }
+    if let Some(Guard { time_left, instance }) = caller.guard() {
+        sql.opening.push(format!("SET {}", script::guards(&time_left.as_millis().to_string(), instance)));
+        sql.script = script::within(instance);
+    }
+    sql.script.abort = statements([script::ABORT]);
+    sql.opening.push(insert_marker((&tables.outcome, &tables.resource), resource, &gtrid, "", None));
+    sql
 }
 
 /// Fails unless the server has a session at this instance (P161).
@@ -30,10 +39,14 @@ pub fn lacks_server(resource: &Resource) -> String {
     format!("IS_USED_LOCK('{}') IS NULL", presence_lock(resource))
 }
 
-/// An invalid value is the only way for one statement to raise a text, and `ON` is the default of this setting, which
-/// only affects `SHOW CREATE`.
 pub fn fail_if(condition: &str, error: &str) -> String {
-    format!("SET SESSION sql_quote_show_create = IF({condition}, {error}, 'ON')")
+    format!("SET {}", failure_if(condition, error))
+}
+
+/// An assignment for a `SET`. An invalid value is the only way for one statement to raise a text, and `ON` is the
+/// default of this setting, which only affects `SHOW CREATE`.
+pub fn failure_if(condition: &str, error: &str) -> String {
+    format!("SESSION sql_quote_show_create = IF({condition}, {error}, 'ON')")
 }
 
 fn presence_lock(resource: &Resource) -> String {

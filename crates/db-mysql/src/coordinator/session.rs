@@ -3,6 +3,7 @@
 use async_trait::async_trait;
 use handfast_db::Secrets;
 use handfast_db::limits::{CONNECT_TIMEOUT, LOCK_TIMEOUT, SESSION_IDLE};
+use handfast_db::script::Instance;
 use handfast_protocol::{PasswordPolicy, Resource, ResourceName};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
@@ -58,6 +59,12 @@ impl Session {
         let found: Option<(String, String)> =
             self.conn.query_first("SHOW STATUS LIKE 'Innodb_redo_log_enabled'").await?;
         Ok(found.is_none_or(|(_, value)| value != "OFF"))
+    }
+
+    pub async fn instance(&mut self) -> Result<Instance, Failure> {
+        let read = "SELECT VERSION() LIKE '%MariaDB%', @@max_allowed_packet";
+        let (is_mariadb, statement_bytes_max) = self.conn.query_first(read).await?.unwrap_or_default();
+        Ok(Instance { is_mariadb, is_multi_primary: self.is_multi_primary().await?, statement_bytes_max })
     }
 
     /// Whether this is a node of Galera, or of Group Replication with several primaries.

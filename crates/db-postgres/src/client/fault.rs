@@ -23,6 +23,11 @@ pub enum StatementStage {
 
 const FEATURE_NOT_SUPPORTED: &str = "0A000";
 
+const UNDEFINED_OBJECT: &str = "42704";
+
+/// A serialization failure and a deadlock.
+const CONFLICTS: [&str; 2] = ["40001", "40P01"];
+
 const INSUFFICIENT_PRIVILEGE: &str = "42501";
 
 fn begins(list: &[String], code: &str) -> bool {
@@ -126,12 +131,18 @@ fn is_listed_as_schema(code: &str, routine: &str, message: &str) -> bool {
     is_listed(&RECIPE.blame.schema, code, &format!("{routine} {message}")) && !message.contains("of jsonpath input")
 }
 
-pub fn classify(ReportedError { sqlstate: code, routine, message, .. }: ReportedError<'_>) -> Option<ErrorClass> {
+pub fn classify(error: ReportedError<'_>) -> Option<ErrorClass> {
+    let ReportedError { sqlstate: code, routine, message, is_withheld, .. } = error;
+    // Each entry with a text has another with its routine, except that of a missing object.
+    let needs_text = is_withheld && (routine.is_empty() || code == UNDEFINED_OBJECT);
+    let is_of_schema =
+        is_listed_as_schema(code, routine, message) || (needs_text && error.may_be_listed(&RECIPE.blame.schema, code));
     Some(match (Refusal { code, routine, is_inside: false }).listed(true) {
         _ if code.is_empty() => return None,
         // An outdated plan fails once on each connection, whatever the message.
-        Fault::World | Fault::Cut if is_listed_as_schema(code, routine, message) => ErrorClass::Storage,
-        _ if is_listed_as_schema(code, routine, message) => ErrorClass::Schema,
+        Fault::World | Fault::Cut if is_of_schema => ErrorClass::Storage,
+        _ if is_of_schema => ErrorClass::Schema,
+        _ if CONFLICTS.contains(&code) => ErrorClass::Conflict,
         _ if begins(&RECIPE.blame.misuse, code) => ErrorClass::Misuse,
         _ if begins(&RECIPE.blame.session_limit, code) => ErrorClass::SessionLimit,
         Fault::Cut => ErrorClass::Timeout,

@@ -4,20 +4,21 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use handfast_db::{AnchorSql, WithinSql, copy_error, insert_marker, marker_states, presence_key};
-use handfast_protocol::marker::Anchor;
+use handfast_db::script::{Guard, Script};
+use handfast_db::{AnchorSql, WithinCaller, WithinSql, copy_error, insert_marker, marker_states, presence_key};
 use handfast_protocol::{GlobalId, MarkerState, Resource};
 use tokio_postgres::types::Type;
 
 use super::failure::Failure;
 use super::session::{Session, expect_resource, read_resource_id};
 use super::tables::Tables;
+use crate::script::{abort, time_limits};
 
 const ANCHOR: &str = "handfast_anchor_";
 
 /// An anchor serves as the guard (P137).
-pub fn within_sql(resource: &Resource, id: GlobalId, number: u32, anchor: Option<Anchor>) -> WithinSql {
-    let tables = Tables::of(resource);
+pub fn within_sql(resource: &Resource, id: GlobalId, number: u32, caller: WithinCaller) -> WithinSql {
+    let (tables, anchor) = (Tables::of(resource), caller.anchor());
     let cursor = anchor.map_or_else(|| format!("handfast_{number}"), |anchor| format!("{ANCHOR}{}", anchor.slot));
     let gtrid = format!("pg_catalog.decode('{}', 'hex')", id.to_gtrid());
     let mut also = format!(" AND pg_catalog.pg_try_advisory_xact_lock_shared({})", lock_key(id));
@@ -26,10 +27,14 @@ pub fn within_sql(resource: &Resource, id: GlobalId, number: u32, anchor: Option
         // Behind a rollback that has overtaken it, the insert would commit by itself, and look like stored work.
         also += &format!(" AND EXISTS ({find})");
     }
+    if let Some(Guard { time_left, .. }) = caller.guard() {
+        also += &format!(" AND {} IS NOT NULL", time_limits(&time_left.as_millis().to_string()));
+    }
     let insert = insert_marker((&tables.outcome, &tables.resource), resource, &gtrid, &also, anchor.map(|_| &*find));
     let opening = if anchor.is_some() { vec![insert] } else { vec![guard(&cursor), insert] };
     let closing = if anchor.is_some() { close_if_open(&cursor) } else { format!("CLOSE {cursor}") };
-    WithinSql { opening, closing: vec![closing], probe: probe(resource, id), needs_closing: false }
+    let script = Script { abort: abort(), ..Script::default() };
+    WithinSql { opening, closing: vec![closing], probe: probe(resource, id), needs_closing: false, script }
 }
 
 /// Inserts nothing, and fails unless the server has a session in this database (P161).

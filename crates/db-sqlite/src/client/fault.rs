@@ -29,9 +29,11 @@ fn is_schema_error(code: i32, message: &str) -> bool {
 
 pub fn classify(error: ReportedError<'_>) -> Option<ErrorClass> {
     let code = error.number? & 0xFF;
+    let is_of_schema =
+        is_schema_error(code, error.message) || error.may_be_listed(&RECIPE.blame.schema, &code.to_string());
     Some(match of_result_code(code, true) {
-        Fault::World if is_schema_error(code, error.message) => ErrorClass::Storage,
-        _ if is_schema_error(code, error.message) => ErrorClass::Schema,
+        Fault::World if is_of_schema => ErrorClass::Storage,
+        _ if is_of_schema => ErrorClass::Schema,
         Fault::Cut => ErrorClass::Timeout,
         Fault::World => ErrorClass::Environment,
         Fault::Message => ErrorClass::Value,

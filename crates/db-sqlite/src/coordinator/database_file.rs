@@ -14,6 +14,7 @@ use super::failure::Failure;
 use super::network::check_local;
 use super::tables::{SELECT_RESOURCE_ID, TABLE_EXISTS};
 use crate::file_identity::FileIdentity;
+use crate::limits::{CHECKPOINT_WAITS_FOR, WAL_PAGES_TARGET};
 use crate::recipe::RECIPE;
 use crate::wal_files::share_with_group;
 
@@ -70,6 +71,20 @@ impl DatabaseFile {
             true => Ok(()),
             false => Err(Failure::Setting { name: "synchronous", wanted, found: found.to_string() }),
         }
+    }
+
+    /// Makes the checkpoint that applications leave out (P245). The WAL is reused only after a complete one, for which a
+    /// busy database must hold up its writers.
+    pub fn checkpoint(&self) -> Result<(), Failure> {
+        let run = |mode: &str| -> rusqlite::Result<i64> {
+            self.connection.query_row(&format!("PRAGMA wal_checkpoint({mode})"), [], |row| row.get(1))
+        };
+        if run("PASSIVE")? > WAL_PAGES_TARGET {
+            self.connection.busy_timeout(CHECKPOINT_WAITS_FOR)?;
+            run("FULL")?;
+            self.connection.busy_timeout(LOCK_TIMEOUT)?;
+        }
+        Ok(())
     }
 
     pub fn is_in_wal(&self) -> Result<bool, Failure> {

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use handfast_db::{AnchorSql, WithinSql, insert_marker, marker_states};
+use handfast_db::script::{Script, statements};
+use handfast_db::{AnchorSql, WithinCaller, WithinSql, insert_marker, marker_states};
 use handfast_protocol::marker::{Anchor, COMMITTED, OUTCOME_TABLE, RESOURCE_TABLE, absence_row};
 use handfast_protocol::{GlobalId, MarkerState, Resource};
 use rusqlite::{Connection, ErrorCode, OptionalExtension, TransactionBehavior};
@@ -12,20 +13,22 @@ use super::database_file::DatabaseFile;
 use super::failure::Failure;
 use super::tables::SELECT_OUTCOME;
 use crate::limits::{WRITER_AWAITED_FOR, WRITER_POLLED_EVERY};
+use crate::script::{GUARD, NO_CHECKPOINTS, UNGUARD};
 
 /// The prepare cannot tell whose write lock it meets, so the closing SQL fails if the marker is gone.
-pub fn within_sql(resource: &Resource, id: GlobalId, anchor: Option<Anchor>) -> WithinSql {
+pub fn within_sql(resource: &Resource, id: GlobalId, caller: WithinCaller) -> WithinSql {
     let gtrid = format!("X'{}'", id.to_gtrid());
-    let row = anchor.map(|anchor| Anchor::row(anchor.token).to_gtrid());
+    let row = caller.anchor().map(|anchor| Anchor::row(anchor.token).to_gtrid());
     let find = row.map(|row| format!("SELECT 1 FROM {OUTCOME_TABLE} WHERE gtrid = X'{row}'"));
-    let opening = insert_marker((OUTCOME_TABLE, RESOURCE_TABLE), resource, &gtrid, "", find.as_deref());
-    // SQLite ignores a pragma that it does not know.
-    WithinSql {
-        opening: vec![opening],
-        closing: vec![require_row(id, COMMITTED)],
-        probe: "PRAGMA handfast_probe".to_owned(),
-        needs_closing: true,
+    let mut opening = vec![insert_marker((OUTCOME_TABLE, RESOURCE_TABLE), resource, &gtrid, "", find.as_deref())];
+    let mut script = Script { settings: statements([NO_CHECKPOINTS]), ..Script::default() };
+    if caller.guard().is_some() {
+        opening.extend(statements(GUARD));
+        script.commit = statements([UNGUARD]);
     }
+    // SQLite ignores a pragma that it does not know.
+    let probe = "PRAGMA handfast_probe".to_owned();
+    WithinSql { opening, closing: vec![require_row(id, COMMITTED)], probe, needs_closing: true, script }
 }
 
 /// Fails unless the transaction has a row with this outcome.

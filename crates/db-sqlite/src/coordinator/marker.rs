@@ -80,7 +80,8 @@ impl SqliteMarker {
             ResourceRequest::Scan { .. } => {
                 self.work(|file, resource| {
                     check_local(resource.address.as_ref())?;
-                    file.check_resource(resource).map(|()| ResourceResponse::Scanned(Vec::new()))
+                    file.check_resource(resource)?;
+                    file.checkpoint().map(|()| ResourceResponse::Scanned(Vec::new()))
                 })
                 .await
             }

@@ -283,7 +283,8 @@ async fn p151_a_refused_setting_and_invalid_sql_are_outages() {
         let error = error.as_db_error().unwrap();
         // Some drivers omit the routine, and a message may be translated.
         for (routine, message) in [(error.routine().unwrap(), ""), ("", error.message())] {
-            let reported = ReportedError { sqlstate: error.code().code(), number: None, routine, message };
+            let reported =
+                ReportedError { sqlstate: error.code().code(), routine, message, ..ReportedError::default() };
             assert_eq!(Postgres.classify(reported, None), Some(expected), "{sql}: {reported:?}");
         }
     }

@@ -65,7 +65,7 @@ pub async fn connect(source: &DataSource) -> Connection {
 pub async fn open(source: &DataSource, resource: &Resource, id: GlobalId) -> Connection {
     let mut connection = connect(source).await;
     connection.set_autocommit(false).await.unwrap();
-    connection.run_all(&Odbc.within_sql(resource, id, 1, None).opening).await.unwrap();
+    connection.run_all(&Odbc.within_sql(resource, id, 1, handfast_db::WithinCaller::Program).opening).await.unwrap();
     connection
 }
 

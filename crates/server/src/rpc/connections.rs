@@ -95,7 +95,7 @@ impl AdminService {
         Ok(Answer::HeldMessages(v1::HeldMessages { messages: messages.collect(), next: next.map(encode_key) }))
     }
 
-    async fn inspect(&self, inspection: Inspection, asker: &Principal) -> Result<Inspected, Box<v1::Reply>> {
+    pub(super) async fn inspect(&self, inspection: Inspection, asker: &Principal) -> Result<Inspected, Box<v1::Reply>> {
         match self.stats.core.send_request_as(asker, Request::Inspect(Box::new(inspection)), None).await {
             Ok(Ok(Response::Inspected(inspected))) => Ok(inspected),
             Ok(Ok(other)) => unreachable!("an inspection answers Inspected, not {other:?}"),

@@ -13,8 +13,9 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::Stream;
 use tonic::Status;
 
-use super::blame::Chosen;
+use super::blame::Verdict;
 use super::convert;
+use super::convert::script::{self, ScriptRequest};
 use crate::limits::{RESPONSE_BYTES_TARGET, RESPONSES_PER_MESSAGE};
 
 /// A response that is queued for a session.
@@ -31,9 +32,38 @@ pub struct SessionResponse {
 /// A response from the state machine, or one that the server produced itself.
 #[derive(Debug)]
 pub enum ResponseBody {
-    /// With the blame that the server has chosen, if the request was a rollback with causes.
-    StateMachine(Result<Response, Refusal>, Option<Chosen>),
+    StateMachine(Result<Response, Refusal>, Option<Box<Addition>>),
     Shell(v1::Reply),
+}
+
+/// What the server adds to a response of the state machine.
+#[derive(Debug)]
+pub enum Addition {
+    Script(ScriptRequest),
+    Verdict(Verdict),
+}
+
+impl Addition {
+    fn reply(&self, response: Response) -> v1::Reply {
+        use handfast_coordinator::Response::{Enlisted, Opening};
+        let enlisted = |wire| v1::Reply { answer: Some(v1::reply::Answer::Enlisted(wire)) };
+        match (self, response) {
+            (Addition::Script(request), Response::Coordinator(Enlisted(join))) => {
+                enlisted(script::enlisted(&join, Some(request)))
+            }
+            (Addition::Script(request), Response::Coordinator(Opening(within))) => {
+                enlisted(script::opening(&within, Some(request)))
+            }
+            (Addition::Script(_), response) => convert::reply(response),
+            (Addition::Verdict(verdict), response) => {
+                let mut reply = convert::reply(response);
+                if let Some(v1::reply::Answer::Outcome(outcome)) = &mut reply.answer {
+                    verdict.add_to(outcome);
+                }
+                reply
+            }
+        }
+    }
 }
 
 /// The stream of responses to one client. `window` limits the client's open requests, and each sent response releases
@@ -84,16 +114,8 @@ impl Drop for ResponseStream {
 /// Encodes a response, and returns it with the units of its request.
 fn frame(SessionResponse { frame: id, units, response }: SessionResponse) -> (v1::ServerFrame, usize) {
     let reply = match *response {
-        ResponseBody::StateMachine(Ok(resp), verdict) => {
-            let mut reply = convert::reply(resp);
-            if let (Some(chosen), Some(v1::reply::Answer::Outcome(outcome))) = (verdict, &mut reply.answer)
-                && !outcome.delayed
-            {
-                outcome.blame = Some(Box::new(v1::Blame { kind: chosen.kind().into(), ..v1::Blame::default() }));
-                outcome.delayed = chosen == Chosen::Schema;
-            }
-            reply
-        }
+        ResponseBody::StateMachine(Ok(response), Some(addition)) => addition.reply(response),
+        ResponseBody::StateMachine(Ok(response), None) => convert::reply(response),
         ResponseBody::StateMachine(Err(refusal), _) => convert::refusal(&refusal),
         ResponseBody::Shell(reply) => reply,
     };

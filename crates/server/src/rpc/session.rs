@@ -18,9 +18,10 @@ use tonic::Status;
 
 use super::backups::SessionArchive;
 use super::blame;
+use super::convert::script::ScriptRequest;
 use super::convert::{self, ConnectionRequest, Decoded, OidcRequest};
 use super::registry::{Registration, SessionId, SessionInfo, Transport};
-use super::responses::{ResponseBody, ResponseStream, SessionResponse};
+use super::responses::{Addition, ResponseBody, ResponseStream, SessionResponse};
 use super::unary::AdminService;
 use crate::auth::authenticator::Principal;
 use crate::auth::oidc::EXPIRED_SESSION_GRACE;
@@ -239,10 +240,14 @@ impl Reader {
             Box::pin(self.reply(id, convert::malformed(&malformed))).await;
             return true;
         }
-        let verdict = match blame::undecided(&mut request) {
-            Some(blame) => Some(Box::pin(self.resources.decide(blame)).await),
-            None => None,
+        let addition = if let Some(v1::request::Ask::Enlist(enlist)) = &request.ask {
+            ScriptRequest::of(enlist, &self.resources.drivers).map(Addition::Script)
+        } else if blame::has_causes(&mut request) {
+            Box::pin(self.resources.decide(&mut request, self.connection)).await.map(Addition::Verdict)
+        } else {
+            None
         };
+        let addition = addition.map(Box::new);
         match self.resources.decode(request) {
             Ok(asked) if matches!(self.kind, SessionKind::Member) && !asked.is_for_member() => {
                 let text = "a session with one member serves only the list of members and backups";
@@ -281,7 +286,8 @@ impl Reader {
                 if has_signatures(&mut req) {
                     Box::pin(verify_signatures(&self.core, (self.connection, self.principal.user), &mut req)).await;
                 }
-                let waiter = Waiter::Session { frame: id, units, responses: self.responses.clone(), messages, verdict };
+                let waiter =
+                    Waiter::Session { frame: id, units, responses: self.responses.clone(), messages, addition };
                 let caller = self.core.caller(self.connection, self.principal.user);
                 let (address, claim) = (self.principal.address, self.principal.claim());
                 self.core.send(Input::Request { caller, address, claim, request: req, waiter }).await.is_ok()
@@ -294,7 +300,7 @@ impl Reader {
                     units: 1,
                     responses: self.responses.clone(),
                     messages: None,
-                    verdict: None,
+                    addition: None,
                 };
                 let caller = self.core.caller(self.connection, self.principal.user);
                 self.core.send(Input::StopWaiting { caller, frame, waiter }).await.is_ok()

@@ -115,6 +115,7 @@ impl AdminService {
             | Decoded::StopWaiting { .. }
             | Decoded::ShowServer
             | Decoded::ListAnchors
+            | Decoded::Classify(_)
             | Decoded::ShowStatus
             | Decoded::ShowTime
             | Decoded::ConfirmClock
@@ -155,6 +156,7 @@ impl AdminService {
             Decoded::TestRemote { .. } => (Rights::SET_PROPERTIES, "test remotes"),
             Decoded::ShowStatus => (Rights::GET_PROPERTIES, "see the status"),
             Decoded::ShowTime => return self.time(),
+            Decoded::Classify(blame) => return self.classify(blame).await,
             Decoded::ListAnchors => return self.list_anchors().await,
             Decoded::ConfirmClock | Decoded::RepairClock => (Rights::NONE, "confirm or repair the time"),
             Decoded::BackUp { directory } => return self.back_up(directory.clone(), principal).await,
@@ -486,8 +488,8 @@ impl v1::handfast_server::Handfast for Service {
         let resources = Arc::clone(&self.sessions.resources);
         let principal = principal(&request)?;
         let mut request = request.into_inner();
-        if let Some(blame) = super::blame::undecided(&mut request) {
-            resources.decide(blame).await;
+        if super::blame::has_causes(&mut request) {
+            resources.decide(&mut request, UNARY).await;
         }
         let reply = match resources.decode(request) {
             Ok(Decoded::ShowServer) => resources.identity.server(principal.peer, String::new()),

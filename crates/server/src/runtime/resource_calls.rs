@@ -94,7 +94,7 @@ async fn report_uptime(core: &Core, drivers: &Drivers, resource: &Resource, foun
 /// Tells the coordinator whether it must verify the commits of this database's clients (P124, P160).
 pub async fn report_replication(core: &Core, drivers: &Drivers, resource: &Resource) {
     let has_standbys = drivers.has_standbys(resource);
-    let is_multi_primary = drivers.is_multi_primary(resource);
+    let is_multi_primary = drivers.instance(&resource.name).is_multi_primary;
     let resource = Box::new(resource.clone());
     core.event(Event::Replication { resource, has_standbys, is_multi_primary }).await.ok();
 }

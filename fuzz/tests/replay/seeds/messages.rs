@@ -166,6 +166,7 @@ fn asks() -> Vec<(&'static str, Ask)> {
                 dependent: 0,
                 marker: v1::enlist::Marker::Within.into(),
                 anchor: Some(v1::Anchor { slot: 1, token: "0123456789abcdef".repeat(2) }),
+                ..v1::Enlist::default()
             }),
         ),
         ("keys", Ask::ListKeys(v1::ListKeys { queue: queue.clone(), blocked: true, after: Some(7), limit: 100 })),
@@ -239,8 +240,7 @@ fn asks() -> Vec<(&'static str, Ask)> {
                 gtrid: gtrid.clone(),
                 resource: resource.clone(),
                 dependent: 0,
-                marker: 0,
-                anchor: None,
+                ..v1::Enlist::default()
             }),
         ),
         (
@@ -261,7 +261,10 @@ fn asks() -> Vec<(&'static str, Ask)> {
                 }),
             }),
         ),
-        ("report", Ask::ReportOutcome(v1::ReportOutcome { gtrid: gtrid.clone(), committed: true, ahead: true })),
+        (
+            "report",
+            Ask::ReportOutcome(v1::ReportOutcome { gtrid: gtrid.clone(), committed: true, ahead: true, blame: None }),
+        ),
         ("check_marker", Ask::CheckMarker(v1::CheckMarker { gtrid: gtrid.clone(), probes: false })),
         ("roll_back", Ask::Rollback(v1::Rollback { gtrid: gtrid.clone(), blame, ..Default::default() })),
         (

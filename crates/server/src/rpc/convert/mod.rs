@@ -18,6 +18,7 @@ mod remotes;
 mod request;
 mod resources;
 mod response;
+pub(super) mod script;
 mod selectors;
 mod sending;
 mod stalls;

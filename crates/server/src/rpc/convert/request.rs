@@ -33,6 +33,7 @@ pub enum Decoded {
     ShowServer,
     /// The drivers know which databases allow anchors.
     ListAnchors,
+    Classify(Box<v1::Blame>),
     ShowStatus,
     ShowTime,
     ConfirmClock,
@@ -249,6 +250,7 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
         Ask::ReplayLost(wire) => return resources::replay_lost(wire),
         Ask::RepairLoss(wire) => return resources::repair_loss(wire),
         Ask::ShowResource(wire) => Request::Coordinator(resources::show(wire)?),
+        Ask::Classify(wire) => return Ok(Decoded::Classify(Box::new(wire.blame.unwrap_or_default()))),
         Ask::ListAnchors(_) => return Ok(Decoded::ListAnchors),
         Ask::ListResources(_) => Request::Coordinator(coordinator::Request::ListResources),
 

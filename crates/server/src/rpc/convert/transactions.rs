@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
-use handfast_coordinator::{self as coordinator, EarlyMarker, KnownOutcome, Token, TransactionState, Votes, Within};
-use handfast_drivers::{AnchorSql, WithinSql, databases};
+use handfast_coordinator::{self as coordinator, EarlyMarker, KnownOutcome, Token, TransactionState, Votes};
+use handfast_drivers::{AnchorSql, databases};
 use handfast_protocol::marker::Anchor;
-use handfast_protocol::{
-    DefaultDatabaseCheck, GlobalId, Heuristic, Outcome, Resource, ResourceName, RollbackReason, Timestamp,
-};
+use handfast_protocol::{GlobalId, Heuristic, Outcome, Resource, ResourceName, RollbackReason, Timestamp};
 use handfast_state_machine::Request;
 use handfast_tls::sha256;
 use handfast_wire::v1::enlist::Marker;
@@ -15,6 +13,7 @@ use handfast_wire::v1::refusal::Code;
 use handfast_wire::v1::reply::Answer as Wire;
 use handfast_wire::{Malformed, v1};
 
+use super::script::{self, check_sql, within_sql};
 use super::sending::new_messages;
 use super::{PAGE_MAX, resources};
 
@@ -132,29 +131,11 @@ pub fn encode_response(response: coordinator::Response) -> Wire {
     match response {
         Response::Done => Wire::Done(v1::Done::default()),
         Response::Begun { id, deadline } => Wire::Begun(encode_begun(id, deadline, false)),
-        Response::Enlisted(enlisted) => Wire::Enlisted(v1::Enlisted {
-            xid: Some((&enlisted.xid).into()),
-            resource: Some((&enlisted.resource).into()),
-            sql: check_sql(enlisted.check.as_deref()),
-            ..v1::Enlisted::default()
-        }),
-        Response::Opening(within) => {
-            let sql = within_sql(&within);
-            let errors = databases::of(within.resource.kind).map(|database| database.error_codes(&within.resource));
-            let errors = errors.unwrap_or_default();
-            Wire::Enlisted(v1::Enlisted {
-                xid: Some((&within.id.branch(within.resource.name.bqual())).into()),
-                resource: Some((&within.resource).into()),
-                sql: sql.opening,
-                probe: sql.probe,
-                needs_closing: sql.needs_closing,
-                outage_errors: errors.outage,
-                message_errors: errors.message,
-            })
-        }
-        Response::Closing(within) => Wire::Go(v1::Go { verifies: false, sql: within_sql(&within).closing }),
+        Response::Enlisted(enlisted) => Wire::Enlisted(script::enlisted(&enlisted, None)),
+        Response::Opening(within) => Wire::Enlisted(script::opening(&within, None)),
+        Response::Closing(within) => Wire::Go(v1::Go { verifies: false, sql: within_sql(&within, None).closing }),
         Response::MarkerOpen(within) => {
-            let sql = within_sql(&within);
+            let sql = within_sql(&within, None);
             Wire::MarkerOpen(v1::MarkerOpen { sql: if sql.needs_closing { sql.closing } else { Vec::new() } })
         }
         Response::Loss(_) | Response::Lost(_) => unreachable!("only the server asks for lost commits"),
@@ -189,21 +170,6 @@ pub fn encode_begun(id: GlobalId, deadline: Timestamp, held: bool) -> v1::Begun 
     v1::Begun { gtrid: id.to_string(), deadline_ms: deadline.0, held }
 }
 
-fn check_sql(check: Option<&DefaultDatabaseCheck>) -> Vec<String> {
-    check.and_then(|check| Some(databases::of(check.resource.kind)?.default_database_sql(check))).unwrap_or_default()
-}
-
-fn within_sql(Within { id, resource, number, anchor, probes_first, required_row, check }: &Within) -> WithinSql {
-    let database = databases::of(resource.kind).expect("a last resource was attached through its database's driver");
-    let mut sql = database.within_sql(resource, *id, *number, *anchor);
-    sql.opening.extend(required_row.and_then(|row| database.require_row(resource, row)));
-    sql.opening.extend(probes_first.then(|| sql.probe.clone()));
-    if let Some(check) = check {
-        database.add_default_database_check(check, &mut sql);
-    }
-    sql
-}
-
 fn anchor_sql(resource: &Resource) -> Option<v1::AnchorSql> {
     let AnchorSql { set, unset } = databases::of(resource.kind)?.anchor_sql(resource);
     let digest = sha256(resource.name.as_str().as_bytes());
@@ -236,16 +202,7 @@ fn encode_outcome(outcome: KnownOutcome) -> v1::TransactionOutcome {
         KnownOutcome::Forgotten => (Kind::Forgotten, String::new(), None),
     };
     let heuristic = v1::Heuristic::from(heuristic).into();
-    v1::TransactionOutcome {
-        kind: kind.into(),
-        reason,
-        heuristic,
-        untold: Vec::new(),
-        database_open: false,
-        rows_stored,
-        blame: None,
-        delayed: false,
-    }
+    v1::TransactionOutcome { kind: kind.into(), reason, heuristic, rows_stored, ..v1::TransactionOutcome::default() }
 }
 
 fn encode_unnotified(outcome: Outcome, branches: Vec<coordinator::BranchView>) -> v1::TransactionOutcome {

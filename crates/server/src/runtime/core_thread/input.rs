@@ -16,7 +16,7 @@ use handfast_state_machine::{
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 
 use super::put;
-use crate::rpc::responses::{ResponseBody, SessionResponse};
+use crate::rpc::responses::{Addition, ResponseBody, SessionResponse};
 
 /// Where the response to a request is sent.
 #[derive(Debug)]
@@ -27,8 +27,7 @@ pub enum Waiter {
         responses: mpsc::Sender<SessionResponse>,
         /// The request's memory reservation for its messages.
         messages: Option<OwnedSemaphorePermit>,
-        /// The blame that the server has chosen for a rollback, which the response names.
-        verdict: Option<crate::rpc::blame::Chosen>,
+        addition: Option<Box<Addition>>,
     },
     Once {
         reply: oneshot::Sender<Result<Response, Refusal>>,
@@ -54,11 +53,11 @@ impl Waiter {
 
     pub(super) fn respond(self, resp: Result<Response, Refusal>) {
         match self {
-            Waiter::Session { frame, units, responses: replies, messages, verdict } => {
+            Waiter::Session { frame, units, responses: replies, messages, addition } => {
                 drop(messages);
                 put(
                     &replies,
-                    SessionResponse { frame, units, response: Box::new(ResponseBody::StateMachine(resp, verdict)) },
+                    SessionResponse { frame, units, response: Box::new(ResponseBody::StateMachine(resp, addition)) },
                 );
             }
             Waiter::Once { reply, messages } => {

@@ -1,0 +1,194 @@
+//! The script: the SQL with which a client runs a transaction on an application's connection (P240), and what its
+//! errors mean. Each database writes its own, so that no client knows a dialect.
+
+use std::time::Duration;
+
+use handfast_protocol::{GlobalId, Resource};
+
+/// What a client replaces with the hexadecimal id of its transaction.
+pub const GTRID: &str = "{gtrid}";
+
+/// What a client replaces with the milliseconds until the transaction's timeout.
+pub const TIME_LEFT: &str = "{ms}";
+
+/// A client leaves this statement out unless the program has named a level.
+pub const ISOLATE: &str = "SET TRANSACTION ISOLATION LEVEL {level}";
+
+/// The lists of statements that `Script` in `handfast.proto` describes.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Script {
+    pub settings: Vec<String>,
+    pub begin: Vec<String>,
+    pub open: Vec<String>,
+    pub mark: Vec<String>,
+    pub close: Vec<String>,
+    pub commit: Vec<String>,
+    pub undo: Vec<String>,
+    pub roll_back: Vec<String>,
+    pub abort: Vec<String>,
+    pub find_mark: Vec<String>,
+    pub require_idle: String,
+    pub is_xa: bool,
+}
+
+/// Makes a list of a [`Script`].
+pub fn statements<const N: usize>(all: [&str; N]) -> Vec<String> {
+    all.map(str::to_owned).into()
+}
+
+/// What the coordinator has learned about a database server at its last attach.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Instance {
+    pub is_mariadb: bool,
+    /// Other instances take commits for this database too, as in a Galera cluster. They are no copies (P160).
+    pub is_multi_primary: bool,
+    /// The server drops the connection at a larger statement. 0 if it has no such limit.
+    pub statement_bytes_max: u64,
+}
+
+/// A transaction for whose `join` a database writes a script.
+#[derive(Debug, Clone, Copy)]
+pub struct Join<'a> {
+    pub resource: &'a Resource,
+    /// Only the script of a two-phase resource may contain it, because clients keep the others.
+    pub id: GlobalId,
+    /// Statements that precede a prepare, and fail at a copy of the database (P161).
+    pub probes: &'a [String],
+    pub instance: Instance,
+    /// Whether a last resource may use an XA transaction as its guard.
+    pub allows_xa: bool,
+}
+
+/// The request of a worker to guard and limit its transaction under `within` (P242).
+#[derive(Debug, Clone, Copy)]
+pub struct Guard {
+    pub time_left: Duration,
+    pub instance: Instance,
+}
+
+/// Whose statement has failed: the program's, or one of a [`Script`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Step {
+    Work,
+    Open,
+    Close,
+    Commit,
+    RollBack,
+}
+
+/// An error that a check or a guard of the script has raised.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ScriptFault {
+    OtherDatabase,
+    /// The connection is to a copy of the database (P161).
+    Copy,
+    ReadOnly,
+    NotFlushed,
+    OtherRole,
+    NotDetached,
+    AttachedFile,
+    NoPrivilege,
+    InTransaction,
+    NoTransaction,
+    /// The guard has refused a commit or rollback of the program.
+    OwnCommit,
+    LateIsolation,
+    /// The open transaction is not the one that the script has opened.
+    Ended,
+    /// The database has rolled back, and nothing can have been stored since.
+    RolledBack,
+    /// The program has caught an error that had aborted the transaction.
+    Aborted,
+    MadeReadOnly,
+    StillRunning,
+    /// The marker row cannot be inserted, for a reason that no message has caused.
+    Unmarked,
+    /// The rollback has left rows in a table without transactions (P244).
+    RowsRemain,
+}
+
+impl ScriptFault {
+    /// The faults that a script raises by itself, each with the word in its error.
+    const RAISED: [(ScriptFault, &str); 10] = [
+        (ScriptFault::OtherDatabase, "handfast_other_database"),
+        (ScriptFault::ReadOnly, "handfast_read_only"),
+        (ScriptFault::NotFlushed, "handfast_not_flushed"),
+        (ScriptFault::OtherRole, "handfast_other_role"),
+        (ScriptFault::NotDetached, "handfast_not_detached"),
+        (ScriptFault::AttachedFile, "handfast_attached_file"),
+        (ScriptFault::OwnCommit, "handfast_own_commit"),
+        (ScriptFault::Ended, "handfast_ended"),
+        (ScriptFault::RolledBack, "handfast_rolled_back"),
+        (ScriptFault::RowsRemain, "handfast_rows_remain"),
+    ];
+
+    /// The word with which a script raises this fault.
+    ///
+    /// # Panics If only the database's own errors show it.
+    pub fn word(self) -> &'static str {
+        let found = ScriptFault::RAISED.into_iter().find(|(fault, _)| *fault == self);
+        found.expect("the scripts raise only listed faults").1
+    }
+
+    /// Finds the word in an error's message. A value may contain it too, so the caller also checks the code.
+    pub fn raised_in(message: &str) -> Option<ScriptFault> {
+        ScriptFault::RAISED.into_iter().find(|(_, word)| message.contains(word)).map(|(fault, _)| fault)
+    }
+
+    /// The cause and its remedy, for the user.
+    pub fn advice(self) -> &'static str {
+        match self {
+            ScriptFault::OtherDatabase => {
+                "the connection is to another database than the registered one, or to a copy of it; connect to that one, \
+                 or, if Handfast's tables were dropped, run: handfast resource repair NAME"
+            }
+            ScriptFault::ReadOnly => {
+                "the database is a standby or read-only; connect to its primary, and let the connection write"
+            }
+            ScriptFault::NotFlushed => {
+                "the database can lose commits when the power fails; at MariaDB and MySQL set \
+                 innodb_flush_log_at_trx_commit = 1 and sync_binlog = 1, and at SQLite leave PRAGMA synchronous alone"
+            }
+            ScriptFault::OtherRole => {
+                "the server cannot commit the branches of this connection's user; connect as the registered user, or \
+                 GRANT this role to that user"
+            }
+            ScriptFault::NotDetached => "the database cannot commit in two phases; set xa_detach_on_prepare = ON",
+            ScriptFault::AttachedFile => "a commit over several files is not atomic; detach the attached database",
+            ScriptFault::NoPrivilege => {
+                "grant the connection's role INSERT on handfast_outcome and SELECT on handfast_resource"
+            }
+            ScriptFault::InTransaction => {
+                "the connection is inside a transaction; commit or roll back first, or use within"
+            }
+            ScriptFault::NoTransaction => "the SQL function must run in an open transaction at the registered database",
+            ScriptFault::OwnCommit => {
+                "the database has refused that the program ends the transaction; leave commit and rollback to \
+                 Handfast, or use within in place of join"
+            }
+            ScriptFault::LateIsolation => "name the isolation level as an option of join",
+            ScriptFault::Ended => {
+                "the transaction was ended by the program, its pool or its ORM, or by a deadlock that was caught. \
+                 Committed rows stay, nothing was sent, and any received messages are dead-lettered; leave commit and \
+                 rollback to Handfast, or use within in place of join"
+            }
+            ScriptFault::RolledBack => {
+                "the database has rolled the transaction back, as after a deadlock that the program has caught; do the \
+                 work again"
+            }
+            ScriptFault::Aborted => {
+                "the program has caught an error that had aborted the transaction; to go on after an error, use a \
+                 savepoint"
+            }
+            ScriptFault::MadeReadOnly => {
+                "the program has made the transaction read-only, or has ended it; do not use READ ONLY"
+            }
+            ScriptFault::StillRunning => "a statement is still running; fetch all of its rows inside the transaction",
+            ScriptFault::RowsRemain => {
+                "the transaction has failed after a write to a table that cannot roll back, such as MyISAM or Aria, so \
+                 those rows remain; run ALTER TABLE ... ENGINE = InnoDB, and then: handfast queue resume QUEUE"
+            }
+            ScriptFault::Copy | ScriptFault::Unmarked => "",
+        }
+    }
+}
