@@ -146,11 +146,14 @@ public final class Handfast implements AutoCloseable {
      * Does queue work that takes effect if an open transaction of a registered database commits, and returns the
      * body's value. It is {@link Transaction#within} on a transaction of its own, whose outcome the server reads from
      * the database. It can be called several times in one transaction of the database.
+     *
+     * @throws IllegalStateException if this thread has received in an open transaction that has not joined the database
      */
     public <T, E extends Exception> T within(String resource, SqlExecutor executor, Body<T, E> body) throws E {
         Objects.requireNonNull(body, "body");
         Transaction tx = begin();
         try {
+            Unjoined.checkWithin(resource);
             return tx.within(resource, executor, () -> body.apply(tx));
         } catch (Throwable error) {
             Consumer<Throwable> observer = WITHIN_OBSERVER.get();

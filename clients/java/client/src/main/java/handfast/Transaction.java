@@ -38,7 +38,14 @@ public final class Transaction extends QueueOperations implements AutoCloseable 
      * @param transaction has begun, and must be ended like any other
      * @param message has been received in that transaction
      */
-    public record Next(Transaction transaction, Received message) { }
+    public record Next(Transaction transaction, Received message) {
+        /** Returns the message, on which the calling thread works from now on. */
+        @Override
+        public Received message() {
+            transaction.work.noteReceive();
+            return message;
+        }
+    }
 
     private final Work work;
 
@@ -134,8 +141,8 @@ public final class Transaction extends QueueOperations implements AutoCloseable 
     }
 
     /**
-     * Until this thread's next receive, turns off the warning that a client's {@code within} commits apart from the
-     * received message. It is meant for listener containers.
+     * Until this thread's next receive, lets a client's {@code within} commit apart from the received message. A
+     * redelivery repeats that work.
      */
     public static void expectSeparateWork() {
         Unjoined.forgetReceive();

@@ -2,19 +2,21 @@ package handfast;
 
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.function.Predicate;
 
-/** Warns of a transaction that receives, and whose thread then writes only through a client's {@code within}. */
+/** Keeps a thread that works on a received message from committing rows apart from it, by a client's {@code within}. */
 final class Unjoined {
-    /** The databases of each {@code within} since this thread's last receive. */
-    private static final ThreadLocal<Set<String>> CURRENT = new ThreadLocal<>();
-    private static final Set<String> WARNED = ConcurrentHashMap.newKeySet();
+    /** The transaction of this thread's last receive. */
+    private static final ThreadLocal<Unjoined> CURRENT = new ThreadLocal<>();
 
-    private final Set<String> used = ConcurrentHashMap.newKeySet();
+    private final Set<String> joined = ConcurrentHashMap.newKeySet();
+    private volatile boolean hasEnded;
 
-    static void noteWithin(String resource) {
-        if (CURRENT.get() != null) {
-            CURRENT.get().add(resource);
+    static void checkWithin(String resource) {
+        Unjoined receiving = CURRENT.get();
+        if (receiving != null && !receiving.hasEnded && !receiving.joined.contains(resource)) {
+            throw new IllegalStateException("this thread has received a message in a transaction that has not joined "
+                + resource + ", so a redelivery would repeat the rows and sends of the client's within; put that work "
+                + "inside of the transaction's within, or call Transaction.expectSeparateWork() if it may repeat");
         }
     }
 
@@ -23,16 +25,14 @@ final class Unjoined {
     }
 
     void noteReceive() {
-        CURRENT.set(used);
+        CURRENT.set(this);
     }
 
-    void warnUnless(Predicate<String> hasJoined) {
-        for (String resource : used) {
-            if (!hasJoined.test(resource) && WARNED.add(resource)) {
-                Server.LOG.log(System.Logger.Level.WARNING, "a transaction has received a message, and has used only "
-                    + "the client's within at " + resource + ", so a redelivery repeats its rows and sends; put that "
-                    + "work inside of the transaction's within");
-            }
-        }
+    void noteJoin(String resource) {
+        joined.add(resource);
+    }
+
+    void noteEnd() {
+        hasEnded = true;
     }
 }

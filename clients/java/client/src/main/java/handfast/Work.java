@@ -145,6 +145,9 @@ final class Work {
             if (batch.isEmpty() && Thread.currentThread().isInterrupted()) {
                 throw new WaitInterruptedException();
             }
+            if (!batch.isEmpty()) {
+                noteReceive();
+            }
             return batch;
         });
     }
@@ -176,8 +179,16 @@ final class Work {
             Received message = mustSucceed("a receive",
                 () -> take(target.session, answer.text(Wire.Received.QUEUE), answer, timeoutMs)).get(0);
             checkNotEnding("receive");
+            noteReceive();
             return message;
         });
+    }
+
+    /** Follows a receive whose message the calling thread is about to work on. An XA branch cannot join a database. */
+    void noteReceive() {
+        if (id != null) {
+            unjoined.noteReceive();
+        }
     }
 
     /** Reads the response to a receive. */
@@ -196,7 +207,6 @@ final class Work {
             Received message = Received.read(from, each);
             receivedBytes += message.body().length;
             changes++;
-            unjoined.noteReceive();
             hasCiphertext |= !Received.valuesOf(message.allHeaders(), Encryption.HEADER).isEmpty();
             batch.add(message);
         }
@@ -211,14 +221,15 @@ final class Work {
         }
     }
 
-    Sent send(String remote, Outgoing outgoing, String once) {
+    Sent send(String remote, Outgoing outgoing, String once, boolean survivesRefusal) {
         return inTurn(() -> {
             Target target = begin(remote);
             changes++;
             outgoing.giveUpAt(waitsEnd());
             Supplier<Encoder> head =
                 () -> new Encoder().message(Wire.Send.TRANSACTION, target.name).text(Wire.Send.ONCE, once);
-            Sent sent = mayBeRefused("a send", () -> outgoing.send(target.session, head, () -> !ending));
+            Supplier<Sent> send = () -> outgoing.send(target.session, head, () -> !ending);
+            Sent sent = survivesRefusal ? mayBeRefused("a send", send) : mustSucceed("a send", send);
             if (sent == null) {
                 checkNotEnding("send");
                 throw fail("a send", new WaitInterruptedException());
@@ -278,10 +289,17 @@ final class Work {
         lastSendsBytes = 0;
     }
 
+    Fields reply(String remote, Function<Session, Encoder> request) {
+        return inTurn(() -> {
+            Target target = begin(remote);
+            return mustSucceed("a reply", () -> target.session.ask(Ask.SEND_REPLY,
+                request.apply(target.session).message(Wire.SendReply.TRANSACTION, target.name)));
+        });
+    }
+
     /** Sends a request with the transaction in the field {@code transaction}. */
-    Fields ask(String remote, String call, Ask ask, Field.Message transaction, Function<Session, Encoder> request) {
-        return refusable(remote, call,
-            target -> target.session.ask(ask, request.apply(target.session).message(transaction, target.name)));
+    Fields ask(String remote, String call, Ask ask, Field.Message transaction, Encoder request) {
+        return refusable(remote, call, target -> target.session.ask(ask, request.message(transaction, target.name)));
     }
 
     /** {@code isolation} is null for the connection's own level. */
@@ -293,6 +311,7 @@ final class Work {
             Enlisted enlisted = enlisted(enlistAtCoordinator(resource, Wire.EnlistMarker.JOINED));
             DatabaseBranch branch = DatabaseBranch.join(enlisted, lender, borrowed, isolation);
             databases.put(resource, branch);
+            unjoined.noteJoin(resource);
             return JoinedConnection.wrap(branch, failure -> lastFailure = failure,
                 refusal -> failJoined(resource, refusal));
         });
@@ -334,7 +353,7 @@ final class Work {
                 withinKind = answer.message(Wire.Enlisted.RESOURCE).text(Wire.Resource.KIND);
                 errorCodes = new LocalBlame.ErrorCodes(
                     answer.texts(Wire.Enlisted.OUTAGE_ERRORS), answer.texts(Wire.Enlisted.MESSAGE_ERRORS));
-                Unjoined.noteWithin(resource);
+                unjoined.noteJoin(resource);
                 opening = answer.texts(Wire.Enlisted.SQL);
                 runOpeningSql();
                 return null;
@@ -511,7 +530,6 @@ final class Work {
                 : "only the owner commits; call finish()");
         }
         checkEnded(end(true, last -> {
-            unjoined.warnUnless(resource -> resource.equals(withinResource) || databases.containsKey(resource));
             earlier.awaitUnlessAt(withinResource);
             if (fault == null && finishes && !lastSends.isEmpty()) {
                 try {
@@ -554,7 +572,7 @@ final class Work {
             }
             tracing.commit(() -> earlier.add(steps, withinResource));
             over = true;
-            unjoined.warnUnless(withinResource::equals);
+            unjoined.noteEnd();
             batchSizes.keySet().forEach(server.batchLimits()::grow);
             next.session = session;
             next.earlier = earlier;
@@ -707,6 +725,7 @@ final class Work {
                 return false;
             }
             over = true;
+            unjoined.noteEnd();
             try {
                 how.accept(steps());
             } finally {

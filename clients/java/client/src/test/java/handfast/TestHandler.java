@@ -79,6 +79,20 @@ public interface TestHandler {
                 }
             }
             case "send" -> send(words[0], words[1]);
+            case "try-send" -> {
+                try {
+                    send(words[0], words[1]);
+                } catch (RuntimeException caught) {
+                    // The handler goes on.
+                }
+            }
+            case "try-db-commit" -> {
+                try {
+                    connection().commit();
+                } catch (SQLException caught) {
+                    // The handler goes on.
+                }
+            }
             case "call" -> URI.create("http://127.0.0.1:" + argument).toURL().openConnection(Proxy.NO_PROXY).connect();
             case "reject" -> throw new RejectException(argument);
             case "retry" -> throw new RetryAfterException(Duration.ofMillis(Long.parseLong(argument)));

@@ -1,6 +1,7 @@
 package handfast;
 
 import static handfast.TestDatabase.book;
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
@@ -11,14 +12,13 @@ import java.sql.SQLException;
 import java.sql.SQLTimeoutException;
 import java.sql.Statement;
 import java.time.Duration;
-import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.atomic.AtomicBoolean;
-import java.util.logging.Logger;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
+import org.junit.jupiter.api.function.Executable;
 import org.junit.jupiter.api.io.TempDir;
 import org.sqlite.SQLiteDataSource;
 
@@ -97,23 +97,18 @@ class WithinTest {
     }
 
     @Test
-    void aHandlerThatUsesOnlyTheClientsWithinIsWarned() throws Exception {
-        Logger log = Logger.getLogger("handfast");
-        List<String> lines = new ArrayList<>();
-        log.setFilter(line -> !lines.add(line.getMessage()));
+    void theClientsWithinFailsBesideAReceiveUnlessThatIsExpected() throws Exception {
         try (Transaction tx = hf.begin(); Connection db = dataSource.getConnection();
                 Statement sql = db.createStatement()) {
-            messagesFollowTheCommitOfTheConnection();
-            assertEquals(List.of(), lines);
-            tx.receive("shipments", Duration.ofSeconds(5));
+            Executable ship = () -> hf.within("shop", sql::execute, own -> own.send("shipments", Message.text("desk")));
+            tx.receive("orders", Duration.ofMinutes(1));
             db.setAutoCommit(false);
-            hf.within("shop", sql::execute, own -> own.send("orders", Message.text("desk")));
+            assertThrows(IllegalStateException.class, ship);
+            Transaction.expectSeparateWork();
+            assertDoesNotThrow(ship);
             db.commit();
-            tx.commit();
-        } finally {
-            log.setFilter(null);
         }
-        assertEquals(1, lines.stream().filter(line -> line.contains("only the client's within at shop")).count());
+        assertEquals("desk", hf.receive("shipments", Duration.ofMinutes(1)).text());
     }
 
     @Test

@@ -190,7 +190,7 @@ final class LocalWork extends Work {
     /** Without a database, a refusal for its size leaves the transaction usable, as the specification has it. */
     @Override
     String sendLarge(String queue, handfast.Message message) throws JMSException {
-        if (!transacted) {
+        if (!transacted || isWithin) {
             return super.sendLarge(queue, message);
         }
         addSend(() -> {
@@ -198,13 +198,10 @@ final class LocalWork extends Work {
             try {
                 transaction().flush();
                 isFlushed = true;
-                transaction.send(queue, message);
+                transaction.trySend(queue, message);
             } catch (HandfastException error) {
                 if (isFlushed && Errors.isRefusal(error, RefusedException.TOO_LARGE)) {
                     throw Errors.translate(error);
-                }
-                if (isWithin && lost == null) {
-                    lost = error;
                 }
                 throw error;
             }

@@ -262,6 +262,7 @@ public final class SessionTransaction {
     public void expectWithin() {
         if (enlisted == null) {
             enlisted = work.expectWithin();
+            Transaction.expectSeparateWork();
         }
     }
 
