@@ -1,7 +1,7 @@
 #!/bin/sh
 # Checks the Java modules: compiles them without warnings, runs Checkstyle and the tests, and installs the jars into the
-# local Maven repository. Beside the tests run the conformance suite and the example of the guide. The table of
-# workers follows.
+# local Maven repository. Beside the tests and the example of the guide run the conformance suite and the table of
+# workers.
 #
 # With HANDFAST_NIGHTLY, it also kills applications, servers and databases under load. HANDFAST_KILLS (default 200) and
 # HANDFAST_ORDERS (default 10,000) set the size of those tests, and HANDFAST_MYSQL names MySQL's directory of programs.
@@ -13,6 +13,7 @@ command -v mvn >/dev/null && command -v javac >/dev/null || "$checkout/scripts/s
 # These processes are too short-lived for the optimising compiler.
 export JAVA_TOOL_OPTIONS='-XX:TieredStopAtLevel=1 -XX:+UseSerialGC'
 unset HANDFAST_TEST_SERVER
+[ -n "${HANDFAST_NIGHTLY:-}" ] || use_memory
 cd "$checkout/clients/java"
 
 mvn --batch-mode --quiet checkstyle:check install -DskipTests \
@@ -64,13 +65,6 @@ quotes jakarta-ee xml 1 app-servers/jakarta-ee/server.xml
 quotes quarkus java 1 app-servers/quarkus/src/main/java/shop/Orders.java
 quotes quarkus xml 1 app-servers/quarkus/pom.xml
 quotes quarkus properties 1 app-servers/quarkus/src/main/resources/application.properties
-# The cases that start further servers are the most expensive ones, and run only at night.
-cases='not (failover.py or servers.py or registered_keys.py or new_authority)'
-[ -z "${HANDFAST_NIGHTLY:-}" ] || cases=
-start_conformance --driver "$java handfast.conformance.Driver" -k "$cases"
-mvn --batch-mode --quiet --projects '!boot3-starter' surefire:test
-guide
-finish_conformance
 
 # The table starts several applications at once, so they leave out the libraries that slow down a start.
 starter=$PWD/boot-starter/target
@@ -78,11 +72,20 @@ unused='aspect|actuator|camel|hibernate|jpa|junit|spring-data|boot-data|spring-o
 jars=$(tr : '\n' <"$starter/classpath" | grep -Ev "($unused)[^/]*\$" | paste -sd :)
 drivers=$(tr : '\n' <client/target/classpath | grep -E '/(postgresql|mariadb|sqlite)[^/]*$' | paste -sd :)
 adapter=$PWD/jms/target/classes:$PWD/jms/target/test-classes:$(cat jms/target/classpath)
-conformance --worker "spring=java -cp '$starter/classes:$starter/test-classes:$jars:$drivers' conformance.Worker"
-# The adapter reports errors with the same code, so its other databases run only at night.
-cases=postgres
-[ -z "${HANDFAST_NIGHTLY:-}" ] || cases=
-conformance --worker "adapter=java -cp '$adapter:$drivers' conformance.AdapterWorker" -k "$cases"
+# Only at night run the cases that start further servers, which are the most expensive ones, and the adapter's other
+# databases, whose errors it reports with the same code.
+cases='not (failover.py or servers.py or registered_keys.py or new_authority)'
+adapter_cases=postgres
+[ -z "${HANDFAST_NIGHTLY:-}" ] || cases='' adapter_cases=''
+{
+    conformance --driver "$java handfast.conformance.Driver" -k "$cases"
+    conformance --worker "spring=java -cp '$starter/classes:$starter/test-classes:$jars:$drivers' conformance.Worker"
+    conformance --worker "adapter=java -cp '$adapter:$drivers' conformance.AdapterWorker" -k "$adapter_cases"
+} >"$scratch/conformance.log" 2>&1 &
+conformance_process=$!
+mvn --batch-mode --quiet --projects '!boot3-starter' surefire:test
+guide
+finish_conformance
 
 if [ -n "${HANDFAST_NIGHTLY:-}" ]; then
     mvn --batch-mode --quiet --projects boot3-starter surefire:test

@@ -8,7 +8,6 @@ from pathlib import Path
 import pytest
 from database_copies import copy_of_registered, databases_of_one_instance, register, reports_copy
 from driver import Driver, Handle, fails
-from features import read_toml
 from private_servers import IS_NIGHTLY, Handfast
 from proxy import REPORT_OUTCOME, Proxy
 from server_fixtures import Proxies
@@ -212,36 +211,6 @@ def test_another_database_cannot_join(
         tx.commit()
     with fails("refused", text="no-ledger"):
         Connection(driver, replace(database, name="no-ledger")).join(hf.begin())
-
-
-@on("postgres", "two-phase", "mariadb")
-def test_the_statements_are_those_of_the_vectors(
-    driver: Driver, hf: Handle, database: Database, proxies: Proxies
-) -> None:
-    proxy, tx = proxies(database.port), hf.begin()
-    Connection(driver, database, proxy.port).book(tx, "row")
-    is_early = has_early_marker(proxy)
-    tx.commit()
-    sent = b"".join(proxy.requests).decode("latin-1")
-
-    def pattern(sql: str) -> str:
-        """The names and IDs differ from the examples, and an ID may be a parameter."""
-        open_ = {"outcome": r"\S*handfast_outcome\S?", "gtrid": r"(E'\\\\x\w+'|\w+|\$1)", "name": "handfast:[^']+"}
-        sql = re.escape(sql)
-        for name in open_.keys() & vectors.keys():
-            sql = sql.replace(re.escape(vectors[name]), open_[name])
-        return sql
-
-    if database.kind == "mariadb":
-        vectors = read_toml("crates/db-mysql/vectors.toml")
-        is_begun, decide, mark, commit = vectors["commit"].split("; ")
-        expected = [*vectors["begin"].split("; ")[1:], is_begun, decide, mark, commit]
-        if is_early:
-            expected = ["XA START", "SAVEPOINT handfast_begun", decide, mark, is_begun, "XA END", "ONE PHASE"]
-    else:
-        vectors = read_toml("crates/db-postgres/vectors.toml")
-        expected = [vectors["mark"], vectors["prepare"] if database.is_two_phase else "COMMIT"]
-    assert re.search(".*".join(map(pattern, expected)), sent, re.DOTALL), sent
 
 
 @pytest.mark.finds("no-marker")

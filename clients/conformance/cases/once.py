@@ -37,10 +37,10 @@ def test_a_known_id_is_compared_at_the_send(hf: Handle, queue: Queue, once: str)
     for sender, key in [(hf, once), (tx, f"{once}-own")]:
         ids = sender.send(queue, "job", once=key)
         assert tx.send(queue, "job", once=key) == ids
-        with fails("refused", retryable=False, text="another message"):
-            tx.send(queue, "other", once=key)
     tx.commit()
     assert queue.texts() == ["job", "job"]
+    with fails("refused", retryable=False, text="another message"):
+        hf.begin().send(queue, "other", once=once)
 
 
 @pytest.mark.needs("sends")

@@ -96,16 +96,6 @@
   </dependencies>
 
   <build>
-    <resources>
-      <!-- All clients share the statements that begin and end a database branch. -->
-      <resource>
-        <directory>../../../crates</directory>
-        <targetPath>handfast</targetPath>
-        <includes>
-          <include>db-*/recipe.toml</include>
-        </includes>
-      </resource>
-    </resources>
     <plugins>
       <plugin>
         <artifactId>maven-compiler-plugin</artifactId>

@@ -1,15 +1,24 @@
 package handfast;
 
+import java.io.IOException;
 import java.sql.SQLException;
+import java.sql.SQLNonTransientConnectionException;
+import java.sql.SQLRecoverableException;
 import java.sql.SQLTimeoutException;
+import java.sql.SQLTransientConnectionException;
 import java.util.List;
-import java.util.Map;
 import java.util.Objects;
+import java.util.regex.MatchResult;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
 
-/** Describes the errors of databases to the server, which decides the blame from them (P170). */
-final class DatabaseErrors {
+/**
+ * Describes the errors of databases to the server, which decides the blame from them (P170).
+ *
+ * @param resources the databases from which an error may come
+ * @param hidesText a received message was encrypted, so no error's text may reach the server (S24)
+ */
+record DatabaseErrors(List<Enlisted> resources, boolean hidesText) {
     static final String POSTGRES = "postgres";
     static final String MYSQL = "mysql";
     static final String SQLITE = "sqlite";
@@ -17,24 +26,35 @@ final class DatabaseErrors {
     private static final int MESSAGE_BYTES_MAX = 1_000;
     private static final Pattern MYSQL_TYPE = Pattern.compile("(java\\.sql|com\\.mysql|org\\.mariadb)\\.");
     private static final Pattern ORACLE_CODE = Pattern.compile("\\bORA-\\d{5}:");
-    /** MySQL's error for a savepoint, a function or a procedure. */
-    private static final int DOES_NOT_EXIST = 1305;
-    private static final Pattern PROGRAMS_SAVEPOINT = Pattern.compile("SAVEPOINT (?!handfast)");
+    /** The word with which a check of the script fails. */
+    private static final Pattern CHECK = Pattern.compile("handfast_[a-z_]+");
 
-    private DatabaseErrors() { }
-
-    /** {@code kinds} has the kind of each of the transaction's databases, by its resource name. */
-    static List<Encoder> of(Throwable error, Map<String, String> kinds, boolean hidesText) {
-        List<Throwable> causes = Verdict.causes(error);
+    /** Describes an error and its causes. {@code step} is a {@code Wire.DatabaseErrorStep}. */
+    List<Encoder> of(Throwable error, int step) {
+        List<Encoder> facts = among(error).map(each -> describe(each, step)).toList();
         // Hibernate also wraps the error of a deadlock or a lock wait in an OptimisticLockException.
-        if (causes.stream().noneMatch(SQLException.class::isInstance)) {
-            return causes.stream().noneMatch(DatabaseErrors::isConflict) ? List.of()
-                : List.of(new Encoder().number(Wire.DatabaseError.CONDITION, Wire.DatabaseErrorCondition.CONFLICT));
-        }
-        return causes.stream().filter(SQLException.class::isInstance).map(SQLException.class::cast)
-            // The server would take this error for a refused value.
-            .filter(each -> !isLostSavepoint(each))
-            .map(each -> describe(each, kinds, hidesText)).toList();
+        return facts.isEmpty() && Verdict.causes(error).stream().anyMatch(DatabaseErrors::isConflict)
+            ? List.of(new Encoder().number(Wire.DatabaseError.CONDITION, Wire.DatabaseErrorCondition.CONFLICT)) : facts;
+    }
+
+    /** Returns the verdict that leaves the failure of a step to the server. */
+    Verdict verdict(String failure, Throwable error, int step) {
+        return new Verdict(Blame.UNKNOWN, failure + ": " + (hidesText ? Verdict.HIDDEN : error.getMessage()))
+            .with(of(error, step));
+    }
+
+    static Stream<SQLException> among(Throwable error) {
+        return Verdict.causes(error).stream().filter(SQLException.class::isInstance).map(SQLException.class::cast);
+    }
+
+    /** Returns whether the SQLSTATE of the error or of a cause begins with this text. */
+    static boolean hasState(Throwable error, String prefix) {
+        return among(error).anyMatch(each -> state(each).startsWith(prefix));
+    }
+
+    /** Returns whether a connection broke in use, as opposed to one that the application had closed. */
+    static boolean isNetworkFailure(Throwable error) {
+        return among(error).anyMatch(each -> each.getCause() instanceof IOException) || hasState(error, "57P");
     }
 
     /**
@@ -49,21 +69,10 @@ final class DatabaseErrors {
             : isMysql ? MYSQL : "";
     }
 
-    /** A deadlock drops all savepoints, and a framework may report its failed rollback to one instead. */
-    static boolean isLostSavepoint(SQLException error) {
-        return error.getErrorCode() == DOES_NOT_EXIST
-            && PROGRAMS_SAVEPOINT.matcher(String.valueOf(error.getMessage())).find();
-    }
-
     /** Returns whether an optimistic lock has failed. The client depends on none of the libraries with these types. */
-    static boolean isConflict(Throwable error) {
+    private static boolean isConflict(Throwable error) {
         return Stream.<Class<?>>iterate(error.getClass(), Objects::nonNull, Class::getSuperclass)
             .anyMatch(type -> type.getSimpleName().matches(".*Optimistic(Entity)?Lock.*|StaleStateException"));
-    }
-
-    /** The refusal may come from another queue manager, or from a request outside of the transaction (P227). */
-    static boolean isMissingQueue(Throwable error) {
-        return error instanceof RefusedException refused && refused.code() == RefusedException.QUEUE_NOT_FOUND;
     }
 
     static Encoder ofLost(DatabaseBranch database, long receivedBytes) {
@@ -72,35 +81,41 @@ final class DatabaseErrors {
                 : Wire.DatabaseErrorCondition.CONNECTION);
     }
 
-    private static Encoder describe(SQLException error, Map<String, String> kinds, boolean hidesText) {
+    private Encoder describe(SQLException error, int step) {
         // Any driver can lead to a database that is registered over ODBC, whose dialect then has the codes.
-        boolean isOdbc = kinds.containsValue("odbc-marker");
+        boolean isOdbc = resources.stream().anyMatch(each -> each.kind().startsWith("odbc-"));
         String database = isOdbc && databaseOf(error).equals(MYSQL) ? "" : databaseOf(error);
-        String resource = kinds.keySet().stream()
-            .filter(name -> kinds.get(name).startsWith(database + "-") || kinds.get(name).startsWith("odbc-"))
-            .findFirst().orElse("");
+        String resource = resources.stream()
+            .filter(each -> each.kind().startsWith(database + "-") || each.kind().startsWith("odbc-"))
+            .map(Enlisted::name).findFirst().orElse("");
+        boolean withholds = hidesText && step != Wire.DatabaseErrorStep.OPEN;
+        String message = withholds
+            ? CHECK.matcher(message(error)).results().map(MatchResult::group).findFirst().orElse("") : message(error);
         return new Encoder().text(Wire.DatabaseError.DATABASE, database).text(Wire.DatabaseError.RESOURCE, resource)
             .number(Wire.DatabaseError.CONDITION,
                 database.isEmpty() ? condition(error) : Wire.DatabaseErrorCondition.ANSWERED)
-            .text(Wire.DatabaseError.SQLSTATE, DatabaseBranch.state(error))
+            .text(Wire.DatabaseError.SQLSTATE, state(error))
             .text(Wire.DatabaseError.NUMBER, error.getErrorCode() == 0 ? "" : Integer.toString(error.getErrorCode()))
-            .text(Wire.DatabaseError.ROUTINE, routine(error))
-            .text(Wire.DatabaseError.MESSAGE, hidesText ? "" : Location.cut(message(error), MESSAGE_BYTES_MAX));
+            .text(Wire.DatabaseError.ROUTINE, field(error, "getRoutine"))
+            .text(Wire.DatabaseError.MESSAGE, Location.cut(message, MESSAGE_BYTES_MAX))
+            .number(Wire.DatabaseError.STEP, step).flag(Wire.DatabaseError.WITHHELD, withholds);
     }
 
     private static int condition(SQLException error) {
+        boolean isDisconnect = error instanceof SQLTransientConnectionException
+            || error instanceof SQLNonTransientConnectionException || error instanceof SQLRecoverableException
+            || state(error).startsWith("08");
         return error instanceof SQLTimeoutException ? Wire.DatabaseErrorCondition.TIMEOUT
-            : DatabaseBranch.isDisconnect(error) ? Wire.DatabaseErrorCondition.CONNECTION
-            : Wire.DatabaseErrorCondition.ANSWERED;
+            : isDisconnect ? Wire.DatabaseErrorCondition.CONNECTION : Wire.DatabaseErrorCondition.ANSWERED;
+    }
+
+    private static String state(SQLException error) {
+        return Objects.requireNonNullElse(error.getSQLState(), "");
     }
 
     private static String message(SQLException error) {
         String primary = field(error, "getMessage");
         return primary.isEmpty() ? Objects.toString(error.getMessage(), "") : primary;
-    }
-
-    static String routine(SQLException error) {
-        return field(error, "getRoutine");
     }
 
     /** Returns a field of PostgreSQL's error response, or an empty string. */

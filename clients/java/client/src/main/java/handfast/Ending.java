@@ -1,10 +1,12 @@
 package handfast;
 
+import java.sql.SQLException;
 import java.sql.SQLTimeoutException;
+import java.util.ArrayList;
 import java.util.Collection;
 import java.util.List;
-import java.util.Map;
 import java.util.concurrent.TimeoutException;
+import java.util.function.BiConsumer;
 import java.util.function.Supplier;
 
 /**
@@ -32,7 +34,8 @@ final class Ending {
     private final String id;
     private final List<DatabaseBranch> databases;
     private final Collection<RemoteBranch> remotes;
-    private final boolean within;
+    /** Null unless a framework commits the last resource. */
+    private final Within within;
     private final boolean hasBatch;
     /** The server must not get the text of a database's error (S24). */
     private final boolean hidesErrors;
@@ -41,6 +44,8 @@ final class Ending {
     private Session.Call request;
     /** The report that the client has not waited for (P157), or null. */
     private Session.Call aheadReport;
+    /** Why the last resource's commit has failed, or null. */
+    private SQLException commitError;
     private boolean prepared;
     /** While a framework's transaction is open, the server could not answer a rollback. */
     private boolean preparing;
@@ -49,11 +54,12 @@ final class Ending {
     private Verdict postponed;
     /** The server's latest {@code TransactionOutcome}, or null. */
     private Fields response;
+    private Ruling ruling = Ruling.UNKNOWN;
     /** What the server has made of a rollback. Without its response, that is an outage. */
     private Backoff.Ending afterRollback = Backoff.Ending.OUTAGE;
 
     Ending(Session session, String id, List<DatabaseBranch> databases, Collection<RemoteBranch> remotes,
-            boolean within, boolean hasBatch, boolean hidesErrors) {
+            Within within, boolean hasBatch, boolean hidesErrors) {
         this.session = session;
         this.id = id;
         this.databases = databases;
@@ -82,10 +88,12 @@ final class Ending {
 
     void commit(List<Encoder> sends, boolean shared) {
         try {
-            outcome = id == null || isConfirmed() ? Outcome.COMMITTED : within ? report(false) : decide(sends, shared);
+            outcome = id == null || isConfirmed() ? Outcome.COMMITTED
+                : within != null ? report(false, null) : decide(sends, shared);
             if (!hasCommitted()) {
                 checkRolledBack();
-                throw new RolledBackException("rolled back: " + outcome.reason(), id, true, null);
+                throw new RolledBackException(
+                    ruling.explain("rolled back: " + outcome.reason()), id, ruling.isRetryable(), commitError);
             }
         } catch (RolledBackException error) {
             // A coordinator that restarted before it prepared these branches does not know them.
@@ -134,12 +142,12 @@ final class Ending {
     }
 
     /** Leaves the decision to the framework's transaction. After an exception, the framework must roll back. */
-    void prepare(List<Encoder> sends, SqlExecutor executor, String probe, boolean needsClosing) {
+    void prepare(List<Encoder> sends) {
         preparing = true;
         try {
             rejectIfEnded();
             finish();
-            RolledBackException failure = close(delegate(sends, executor, probe), executor, probe, needsClosing);
+            RolledBackException failure = close(delegate(sends));
             if (failure != null) {
                 throw failure;
             }
@@ -153,7 +161,7 @@ final class Ending {
      * Follows a failure of the prepare, or of an earlier call. The body has returned, perhaps after a hidden rollback,
      * so this throws if the marker row is gone and the connection works (P129). Otherwise that failure keeps the blame.
      */
-    void rejectIfMarkerIsGone(SqlExecutor executor, String probe, boolean needsClosing) {
+    void rejectIfMarkerIsGone() {
         if (hasCheckedMarker || isRejected()) {
             return;
         }
@@ -161,7 +169,7 @@ final class Ending {
         hasCheckedMarker = true;
         preparing = true;
         try {
-            RolledBackException gone = checkMarker(executor, probe, needsClosing);
+            RolledBackException gone = checkMarker();
             if (isRejected()) {
                 throw gone;
             }
@@ -176,56 +184,53 @@ final class Ending {
     }
 
     /** Returns null unless the marker row may be gone. */
-    private RolledBackException checkMarker(SqlExecutor executor, String probe, boolean needsClosing) {
+    private RolledBackException checkMarker() {
         Fields open;
         try {
             Encoder check = new Encoder().text(Wire.CheckMarker.GTRID, id).flag(Wire.CheckMarker.PROBES, true);
             open = session.ask(Ask.CHECK_MARKER, check, Session.PATIENCE);
         } catch (RequestException error) {
-            return RefusedException.has(error, Wire.RefusalCode.MARKER_ABSENT)
-                ? markerIsGone(executor, probe, null) : null;
+            return RefusedException.has(error, Wire.RefusalCode.MARKER_ABSENT) ? markerIsGone(null) : null;
         }
-        return close(open.texts(Wire.MarkerOpen.SQL), executor, probe, needsClosing);
+        return close(open.texts(Wire.MarkerOpen.SQL));
     }
 
     /** Runs the closing SQL, and returns null if that works. */
-    private RolledBackException close(List<String> closing, SqlExecutor executor, String probe, boolean needsClosing) {
+    private RolledBackException close(List<String> closing) {
         try {
-            for (String sql : closing) {
-                executor.execute(sql);
-            }
+            within.run(closing);
             return null;
         } catch (Exception error) {
-            return closingFailed(executor, probe, needsClosing, error);
+            return closingFailed(error);
         }
     }
 
-    private RolledBackException closingFailed(
-            SqlExecutor executor, String probe, boolean needsClosing, Exception error) {
+    private RolledBackException closingFailed(Exception error) {
         // Without the marker row, this SQL violates a constraint. At PostgreSQL, that would make the probe fail too.
-        if (needsClosing && Verdict.hasState(error, "23")) {
+        if (within.needsClosing() && DatabaseErrors.hasState(error, "23")) {
             return rejectWithoutMarker();
         }
         // A timeout or a conflict says nothing about the marker row.
         boolean isLate = Verdict.causes(error).stream().anyMatch(cause -> cause instanceof SQLTimeoutException
             || cause instanceof TimeoutException || cause instanceof InterruptedException);
-        return isLate || Verdict.hasState(error, "HYT") || needsClosing && Verdict.hasState(error, "40")
-            ? databaseFailed(error) : markerIsGone(executor, probe, error);
+        boolean isConflict = within.needsClosing() && DatabaseErrors.hasState(error, "40");
+        return isLate || isConflict || DatabaseErrors.hasState(error, "HYT") ? databaseFailed(error)
+            : markerIsGone(error);
     }
 
     /** Returns the closing SQL. */
-    private List<String> delegate(List<Encoder> sends, SqlExecutor executor, String probe) {
+    private List<String> delegate(List<Encoder> sends) {
         Fields answer;
         try {
             requestCommit(sends);
             answer = session.answer(request, Session.ANSWERED_WITHIN);
         } catch (RequestException error) {
             hasCheckedMarker = RefusedException.has(error, Wire.RefusalCode.MARKER_ABSENT);
-            throw hasCheckedMarker ? markerIsGone(executor, probe, null) : refused(error);
+            throw hasCheckedMarker ? markerIsGone(null) : refused(error);
         }
         hasCheckedMarker = true;
         if (answer.is(Wire.Reply.GO)) {
-            return answer.texts(Wire.Go.SQL);
+            return within.closing(answer);
         }
         String reason = read(answer).reason();
         checkNoRowsStored();
@@ -238,9 +243,9 @@ final class Ending {
      * If the connection still runs statements, those of the body may have committed by themselves. {@code closingError}
      * is null if the server has found the marker row absent.
      */
-    private RolledBackException markerIsGone(SqlExecutor executor, String probe, Exception closingError) {
+    private RolledBackException markerIsGone(Exception closingError) {
         try {
-            executor.execute(probe);
+            within.probe();
         } catch (Exception probeError) {
             return databaseFailed(closingError == null ? probeError : closingError);
         }
@@ -253,11 +258,9 @@ final class Ending {
     }
 
     private RolledBackException databaseFailed(Exception error) {
-        Verdict verdict = Verdict.of(error, LocalBlame.ErrorCodes.NONE, databases, 0, hidesErrors);
-        // The server would dead-letter the messages of a rollback without any blame.
-        tell(verdict.equals(Verdict.NONE) ? Verdict.outage(Verdict.text(error, hidesErrors)) : verdict);
-        return new RolledBackException("rolled back: the database's transaction has failed in the body of within: "
-            + error.getMessage(), id, verdict.blame() == Blame.NONE, error);
+        String failure = "the database's transaction has failed in the body of within";
+        Verdict verdict = errorsOf(within.enlisted).verdict(failure, error, Wire.DatabaseErrorStep.COMMIT);
+        return rollBackFor(failure, error, verdict);
     }
 
     /** Ends a client's {@code within} by a rollback, or for null without any request. */
@@ -271,25 +274,23 @@ final class Ending {
     }
 
     private Outcome commitAt(DatabaseBranch last, List<String> probes, boolean serverVerifies) {
-        DatabaseBranch.Decision decision;
+        String failure = last.name() + " could not commit";
         try {
-            for (String sql : probes) {
-                last.probe(sql);
-            }
-            decision = last.commit();
-        } catch (DatabaseBranch.Failure failure) {
-            throw failed(last, failure);
+            last.commit(probes);
+        } catch (SQLException error) {
+            commitError = error;
+            rollBackDatabases();
+            Verdict verdict = errorsOf(last.enlisted).verdict(failure, error, Wire.DatabaseErrorStep.COMMIT);
+            Outcome told = report(false, verdict.with(undoFacts()));
+            return told.state() == Outcome.State.ROLLED_BACK
+                ? new Outcome(told.state(), failure + ": " + error.getMessage()) : told;
         }
-        Outcome told = report(decision.committed());
-        if (serverVerifies && decision.committed()) {
-            decision = new DatabaseBranch.Decision(false, "its standby did not get the commit");
-        }
+        Outcome told = report(true, null);
         if (told.state() != Outcome.State.ROLLED_BACK) {
             return told;
         }
-        return decision.committed()
-            ? new Outcome(Outcome.State.HEURISTIC, last.name() + " has committed, and the coordinator has rolled back")
-            : new Outcome(Outcome.State.ROLLED_BACK, last.name() + " could not commit: " + decision.error());
+        return serverVerifies ? new Outcome(told.state(), failure + ": its standby did not get the commit")
+            : new Outcome(Outcome.State.HEURISTIC, last.name() + " has committed, and the coordinator has rolled back");
     }
 
     /** Reports the framework's commit with the session's next request, once. */
@@ -311,14 +312,16 @@ final class Ending {
             && Outcome.of(aheadReport.answerSoFar()).state() == Outcome.State.COMMITTED;
     }
 
-    /** After {@link #reportAhead}, this second report makes the server check at once. */
-    private Outcome report(boolean committed) {
+    /** After {@link #reportAhead}, this second report makes the server check at once. {@code failure} may be null. */
+    private Outcome report(boolean committed, Verdict failure) {
         long until = Clock.now() + Session.PATIENCE;
         Outcome told = Outcome.UNDECIDED;
         try {
-            Encoder report =
-                new Encoder().text(Wire.ReportOutcome.GTRID, id).flag(Wire.ReportOutcome.COMMITTED, committed);
+            Encoder report = new Encoder().text(Wire.ReportOutcome.GTRID, id)
+                .flag(Wire.ReportOutcome.COMMITTED, committed)
+                .message(Wire.ReportOutcome.BLAME, failure == null ? null : failure.encode());
             told = read(session.ask(Ask.REPORT_OUTCOME, report, Session.PATIENCE));
+            ruling = Ruling.of(response);
             if (aheadReport != null) {
                 session.settle(aheadReport);
             }
@@ -336,7 +339,7 @@ final class Ending {
 
     /** Only a framework's transaction counts. Handfast has ended that of a joined connection before it asks. */
     private boolean isDatabaseOpen() {
-        return within && response != null && response.flag(Wire.TransactionOutcome.DATABASE_OPEN);
+        return within != null && response != null && response.flag(Wire.TransactionOutcome.DATABASE_OPEN);
     }
 
     /** Polls the coordinator until the transaction is decided. */
@@ -404,8 +407,8 @@ final class Ending {
         for (DatabaseBranch database : databases) {
             try {
                 database.finish();
-            } catch (DatabaseBranch.Failure failure) {
-                throw failed(database, failure);
+            } catch (SQLException error) {
+                throw failed(database, error);
             }
         }
         for (RemoteBranch remote : remotes) {
@@ -424,19 +427,21 @@ final class Ending {
         return new RolledBackException("rolled back: " + error.getMessage(), id, error.isRetryable(), error);
     }
 
-    private RolledBackException failed(DatabaseBranch database, DatabaseBranch.Failure failure) {
+    private RolledBackException failed(DatabaseBranch database, SQLException error) {
         rollBackDatabases();
         rejectIfEnded();
-        String text = database.name() + " could not commit: " + failure.getMessage();
-        // An error does not count against the messages if the database is unhealthy (P22).
-        Blame blame = failure.blame == Blame.MESSAGE && database.isLost() ? Blame.NONE : failure.blame;
-        // Only the program's deferred work is judged by its error. The protocol decides about Handfast's statements.
-        List<Encoder> facts = blame != Blame.MESSAGE ? List.of()
-            : DatabaseErrors.of(failure, Map.of(database.name(), database.enlisted.kind()), hidesErrors);
-        tell(new Verdict(blame, hidesErrors ? database.name() + " could not commit: " + Verdict.HIDDEN : text,
-            Verdict.isTimeout(failure)).with(facts));
-        boolean retryable = failure.retryable && (blame != Blame.MESSAGE || hasBatch);
-        return new RolledBackException("rolled back: " + text, id, retryable, failure.getCause());
+        String failure = database.name() + " could not commit";
+        Verdict verdict = errorsOf(database.enlisted).verdict(failure, error, Wire.DatabaseErrorStep.CLOSE);
+        return rollBackFor(failure, error, verdict);
+    }
+
+    private RolledBackException rollBackFor(String failure, Exception error, Verdict verdict) {
+        tell(verdict);
+        if (preparing) {
+            ruling = Ruling.ask(session, verdict);
+        }
+        return new RolledBackException(
+            ruling.explain("rolled back: " + failure + ": " + error.getMessage()), id, ruling.isRetryable(), error);
     }
 
     /** Rolls back the databases first, so that their rows are free when the messages are back in their queues. */
@@ -483,7 +488,7 @@ final class Ending {
             return;
         }
         Fields answer = requestRollback(verdict, false);
-        if (within) {
+        if (within != null) {
             response = null;
             Outcome told = answer == null ? Outcome.UNDECIDED : answer.is(Wire.Reply.OUTCOME) ? read(answer) : outcome;
             // Without a commit request, the transaction cannot have been prepared.
@@ -496,7 +501,8 @@ final class Ending {
     }
 
     /** Returns the response, or null. If the request is lost, the server rolls back when it detects the disconnect. */
-    private Fields requestRollback(Verdict verdict, boolean ahead) {
+    private Fields requestRollback(Verdict given, boolean ahead) {
+        Verdict verdict = given.with(undoFacts());
         outcome = new Outcome(Outcome.State.ROLLED_BACK, verdict.reason());
         // Messages at other queue managers must not return before the coordinator has checked an early marker (P128).
         boolean holds = hasEarlyMarker() && verdict.blame() != Blame.REJECT;
@@ -513,7 +519,8 @@ final class Ending {
             Encoder rollback = new Encoder().text(Wire.Rollback.GTRID, id)
                 .message(Wire.Rollback.BLAME, verdict.encode()).flag(Wire.Rollback.AHEAD, ahead);
             Fields answer = session.ask(Ask.ROLLBACK, rollback, Session.PATIENCE);
-            afterRollback = verdict.ending(answer);
+            ruling = Ruling.of(answer);
+            afterRollback = ruling.ending(verdict);
             if (hasEarlyMarker()) {
                 remotes.forEach(RemoteBranch::leaveToCoordinator);
             }
@@ -527,8 +534,24 @@ final class Ending {
         }
     }
 
+    /** The errors of a rollback tell the server of writes that it has not undone. */
+    private List<Encoder> undoFacts() {
+        List<Encoder> facts = new ArrayList<>();
+        BiConsumer<Enlisted, List<Exception>> add = (resource, errors) ->
+            errors.forEach(error -> facts.addAll(errorsOf(resource).of(error, Wire.DatabaseErrorStep.ROLL_BACK)));
+        databases.forEach(database -> add.accept(database.enlisted, database.undoErrors()));
+        if (within != null) {
+            add.accept(within.enlisted, within.undoErrors());
+        }
+        return facts;
+    }
+
+    private DatabaseErrors errorsOf(Enlisted resource) {
+        return new DatabaseErrors(List.of(resource), hidesErrors);
+    }
+
     private boolean hasEarlyMarker() {
-        return within || databases.stream().anyMatch(DatabaseBranch::hasEarlyMarker);
+        return within != null || databases.stream().anyMatch(DatabaseBranch::hasEarlyMarker);
     }
 
     /** Releases the connections. If the outcome is unknown, closes them so that the coordinator can find it (P21). */

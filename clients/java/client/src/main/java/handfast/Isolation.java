@@ -17,9 +17,4 @@ public enum Isolation {
     int jdbcLevel() {
         return jdbcLevel;
     }
-
-    /** Returns the recipe's statement that sets this level. */
-    String statement(Recipe recipe) {
-        return recipe.text("join.isolate").replace("{level}", name().replace('_', ' '));
-    }
 }

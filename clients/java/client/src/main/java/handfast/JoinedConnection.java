@@ -8,6 +8,7 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.Statement;
 import java.util.function.Consumer;
+import java.util.regex.Pattern;
 
 /**
  * Wraps a joined connection and its statements. It keeps the application from ending the transaction through JDBC, or
@@ -16,6 +17,8 @@ import java.util.function.Consumer;
 final class JoinedConnection implements InvocationHandler {
     private static final String INVALID_TERMINATION = "2D000";
     private static final String INVALID_STATE = "25000";
+    /** No guard refuses this at MySQL, or at SQLite without foreign keys. */
+    private static final Pattern COMMIT = Pattern.compile("(?i)\\s*(commit|end)\\b");
 
     private final DatabaseBranch branch;
     private final Object target;
@@ -62,13 +65,17 @@ final class JoinedConnection implements InvocationHandler {
             throw new SQLException(
                 "the transaction that " + branch.name() + " had joined has ended; join it again", INVALID_STATE);
         }
-        if ("commit".equals(name) || "rollback".equals(name) && arguments == null) {
-            SQLException refusal = new SQLException(branch.name() + " has joined a Handfast transaction; call " + name
-                + "() on that, or use within if a framework ends the database's transaction", INVALID_TERMINATION);
+        if ("commit".equals(name) || "rollback".equals(name) && arguments == null || isCommit(name, arguments)) {
+            SQLException refusal = new SQLException(branch.name() + " has joined a Handfast transaction; end "
+                + "that one, or use within if a framework ends the database's transaction", INVALID_TERMINATION);
             if ("rollback".equals(name)) {
                 rollbacks.accept(refusal);
             }
             throw refusal;
+        }
+        if (!branch.isWorking()) {
+            throw new SQLException("an earlier statement has ended the transaction at " + branch.name()
+                + ", so Handfast's can only be rolled back", INVALID_STATE);
         }
         if ("getAutoCommit".equals(name)) {
             return false;
@@ -76,10 +83,10 @@ final class JoinedConnection implements InvocationHandler {
         if ("getTransactionIsolation".equals(name) && branch.isolation != null) {
             return branch.isolation.jdbcLevel();
         }
-        if ("setTransactionIsolation".equals(name) && !branch.changesIsolation()) {
+        if ("setTransactionIsolation".equals(name) && !branch.isAlwaysSerializable()) {
             if ((int) arguments[0] != wrapper.getTransactionIsolation()) {
                 throw new SQLException("the transaction at " + branch.name()
-                    + " has begun; pass the isolation level to join", DatabaseBranch.ACTIVE_TRANSACTION);
+                    + " has begun; pass the isolation level to join", JdbcDriver.ACTIVE_TRANSACTION);
             }
             return null;
         }
@@ -93,13 +100,16 @@ final class JoinedConnection implements InvocationHandler {
             branch.latest = (Statement) target;
         }
         Object result = forward(method, arguments);
-        if ("rollback".equals(name)) {
-            branch.noteSavepointRollback();
-        }
         if (name.startsWith("execute")) {
+            branch.noteStatement();
             failures.accept(null);
         }
         return isConnection && result instanceof Statement ? wrapStatement(result, method.getReturnType()) : result;
+    }
+
+    private static boolean isCommit(String method, Object[] arguments) {
+        boolean takesSql = method.startsWith("execute") || method.startsWith("prepare") || "addBatch".equals(method);
+        return takesSql && arguments != null && arguments[0] instanceof String sql && COMMIT.matcher(sql).lookingAt();
     }
 
     private Object wrapStatement(Object statement, Class<?> type) {
@@ -117,6 +127,7 @@ final class JoinedConnection implements InvocationHandler {
             if (thrown.getCause() instanceof SQLException error && !branch.isEnded()) {
                 if (wasOpen) {
                     branch.noteFailure();
+                    branch.noteStatement();
                 }
                 failures.accept(error);
             }

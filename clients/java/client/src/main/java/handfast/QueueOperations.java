@@ -8,8 +8,8 @@ import java.util.Objects;
  * The queue operations of a {@link Transaction} or an {@link XaSession}. They take effect with the commit. Concurrent
  * calls take turns.
  *
- * <p>After a failed send, reply or receive, or a call whose response was lost, the transaction can only be rolled back.
- * Any other refusal leaves it usable.
+ * <p>After a failed call, the transaction can only be rolled back. Only a refusal of {@link #trySend}, {@link #cancel}
+ * or {@link #receiveAt} leaves it usable.
  */
 public abstract class QueueOperations {
     /** The resource name of another queue manager, or null for the client's own server. */
@@ -95,7 +95,7 @@ public abstract class QueueOperations {
 
     private Sent sendReply(Received request, Message message) {
         List<Copies> copies = List.of(new Copies("", List.of(message.asReplyTo(request))));
-        Fields sent = work().reply(remote,
+        Fields sent = work().ask(remote, "a reply", Ask.SEND_REPLY, Wire.SendReply.TRANSACTION,
             session -> request.reference(Wire.SendReply.REQUEST_ID, Wire.SendReply.REQUEST_KEY)
                 .messages(Wire.SendReply.MESSAGE, Bodies.stage(session, copies)));
         String id = sent.message(Wire.Sent.IDS).textOrNull(Wire.MessageIds.FIRST);
@@ -106,20 +106,20 @@ public abstract class QueueOperations {
     public final void cancel(String queue, String messageId) {
         Encoder request = new Encoder().explicitText(Wire.CancelMessage.QUEUE, QueueNames.one(queue))
             .explicitText(Wire.CancelMessage.ID, messageId);
-        work().ask(remote, "a cancel", Ask.CANCEL_MESSAGE, Wire.CancelMessage.TRANSACTION, request);
+        work().cancel(remote, request);
     }
 
     /** Moves a message that this transaction has received, instead of consuming it. It keeps its ID and properties. */
     public final void move(Received message, String queue) {
         Encoder request = message.reference(Wire.MoveMessage.ID, Wire.MoveMessage.KEY)
             .explicitText(Wire.MoveMessage.QUEUE, QueueNames.one(queue));
-        work().ask(remote, "a move", Ask.MOVE_MESSAGE, Wire.MoveMessage.TRANSACTION, request);
+        work().ask(remote, "a move", Ask.MOVE_MESSAGE, Wire.MoveMessage.TRANSACTION, session -> request);
     }
 
     /** Dead-letters one message that this transaction has received. The rest of the transaction continues. */
     public final void reject(Received message, String reason) {
         Encoder request = message.reference(Wire.MoveMessage.ID, Wire.MoveMessage.KEY)
             .explicitText(Wire.MoveMessage.REJECTED, Location.shortened(reason));
-        work().ask(remote, "a reject", Ask.MOVE_MESSAGE, Wire.MoveMessage.TRANSACTION, request);
+        work().ask(remote, "a reject", Ask.MOVE_MESSAGE, Wire.MoveMessage.TRANSACTION, session -> request);
     }
 }

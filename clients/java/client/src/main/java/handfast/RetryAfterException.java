@@ -44,6 +44,6 @@ public class RetryAfterException extends RequestedRollbackException {
 
     @Override
     final Verdict verdict() {
-        return new Verdict(Blame.UNKNOWN, getMessage(), false, delay, List.of());
+        return new Verdict(Blame.UNKNOWN, getMessage(), delay, List.of());
     }
 }

@@ -129,7 +129,25 @@ public final class Transaction extends QueueOperations implements AutoCloseable 
 
     /** Does what {@link #within} does before its body, for a framework that has hooks in place of a callback. */
     public void enlistWithin(String resource, SqlExecutor executor) {
-        work.enlistWithin(Objects.requireNonNull(resource, "resource"), Objects.requireNonNull(executor, "executor"));
+        work.enlistWithin(
+            Objects.requireNonNull(resource, "resource"), Objects.requireNonNull(executor, "executor"), false);
+    }
+
+    /**
+     * The same for a listener container that owns the database's transaction. The database then enforces this
+     * transaction's timeout, and stores nothing after a deadlock. Call {@link #undoWithin} after any failure.
+     */
+    public void enlistWithinAsWorker(String resource, SqlExecutor executor) {
+        work.enlistWithin(
+            Objects.requireNonNull(resource, "resource"), Objects.requireNonNull(executor, "executor"), true);
+    }
+
+    /**
+     * Precedes each rollback of the database after {@link #enlistWithinAsWorker}. It restores the session's settings,
+     * and finds writes that no rollback undoes.
+     */
+    public void undoWithin() {
+        work.undoWithin();
     }
 
     /**
@@ -170,7 +188,7 @@ public final class Transaction extends QueueOperations implements AutoCloseable 
         return work.join(Objects.requireNonNull(resource, "resource"), pool::getConnection, true, null);
     }
 
-    /** Joins a connection with an isolation level. PostgreSQL then refuses every commit but that of Handfast. */
+    /** Joins a connection with an isolation level, which cannot be set later. */
     public Connection join(String resource, Connection connection, Isolation isolation) {
         Objects.requireNonNull(connection, "connection");
         Objects.requireNonNull(isolation, "isolation");

@@ -13,6 +13,7 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 import java.util.function.Function;
 import java.util.function.Supplier;
+import java.util.stream.Stream;
 
 /**
  * The state of a transaction, or of one association with an XA branch. It begins with its first call. If that is a
@@ -72,16 +73,8 @@ final class Work {
     private Fault fault;
     /** The refusal of a resource, which no message has caused. */
     private HandfastException refusedResource;
-    /** Runs SQL in the database's transaction. It is null unless {@code within} has enlisted. */
-    private volatile SqlExecutor executor;
-    private String withinResource;
-    private String withinKind;
-    private List<String> opening;
-    private LocalBlame.ErrorCodes errorCodes;
-    /** The server's statement that shows whether the connection of {@link #executor} works. */
-    private volatile String probe;
-    /** Only a failure of the closing SQL shows that the marker row is gone. */
-    private volatile boolean needsClosing;
+    /** Null unless {@code within} has enlisted. */
+    private volatile Within within;
     private boolean isOpened;
     /** The end, which begins with the prepare of {@code within}. */
     private Ending steps;
@@ -289,17 +282,18 @@ final class Work {
         lastSendsBytes = 0;
     }
 
-    Fields reply(String remote, Function<Session, Encoder> request) {
+    /** Sends a request whose refusal would lose a message, with the transaction in the field {@code transaction}. */
+    Fields ask(String remote, String call, Ask ask, Field.Message transaction, Function<Session, Encoder> request) {
         return inTurn(() -> {
             Target target = begin(remote);
-            return mustSucceed("a reply", () -> target.session.ask(Ask.SEND_REPLY,
-                request.apply(target.session).message(Wire.SendReply.TRANSACTION, target.name)));
+            return mustSucceed(call,
+                () -> target.session.ask(ask, request.apply(target.session).message(transaction, target.name)));
         });
     }
 
-    /** Sends a request with the transaction in the field {@code transaction}. */
-    Fields ask(String remote, String call, Ask ask, Field.Message transaction, Encoder request) {
-        return refusable(remote, call, target -> target.session.ask(ask, request.message(transaction, target.name)));
+    void cancel(String remote, Encoder request) {
+        refusable(remote, "a cancel", target ->
+            target.session.ask(Ask.CANCEL_MESSAGE, request.message(Wire.CancelMessage.TRANSACTION, target.name)));
     }
 
     /** {@code isolation} is null for the connection's own level. */
@@ -308,13 +302,28 @@ final class Work {
             if (databases.containsKey(resource)) {
                 throw JoinException.misuse(resource + " has joined the transaction already");
             }
-            Enlisted enlisted = enlisted(enlistAtCoordinator(resource, Wire.EnlistMarker.JOINED));
-            DatabaseBranch branch = DatabaseBranch.join(enlisted, lender, borrowed, isolation);
+            Enlisted enlisted = enlistAtCoordinator(resource, Wire.EnlistMarker.JOINED, 0);
+            DatabaseBranch branch;
+            try {
+                branch = DatabaseBranch.join(enlisted, lender, borrowed, isolation);
+            } catch (JoinException refusal) {
+                throw refusal;
+            } catch (SQLException | RuntimeException error) {
+                throw cannotOpen(enlisted, resource + " cannot be used", error);
+            }
             databases.put(resource, branch);
             unjoined.noteJoin(resource);
             return JoinedConnection.wrap(branch, failure -> lastFailure = failure,
                 refusal -> failJoined(resource, refusal));
         });
+    }
+
+    private JoinException cannotOpen(Enlisted enlisted, String failure, Exception error) {
+        Verdict verdict =
+            new DatabaseErrors(List.of(enlisted), false).verdict(failure, error, Wire.DatabaseErrorStep.OPEN);
+        Ruling ruling = Ruling.ask(session, verdict);
+        return new JoinException(
+            ruling.explain(verdict.reason()), !verdict.facts().isEmpty() && ruling.isRetryable(), error);
     }
 
     /** The program has tried to undo its rows, so they must not commit. A failed statement keeps the blame. */
@@ -327,34 +336,27 @@ final class Work {
 
     String enlist(String resource) {
         return refusable(null, "enlisting " + resource, target -> {
-            Enlisted enlisted = enlisted(enlistAtCoordinator(resource, Wire.EnlistMarker.LAST));
+            Enlisted enlisted = enlistAtCoordinator(resource, Wire.EnlistMarker.LAST, 0);
             if (!"participant".equals(enlisted.kind())) {
                 throw enlisted.isNoKindFor("enlist");
             }
             shared = true;
-            return enlisted.branchName();
+            return "handfast:" + id + ":" + enlisted.name();
         });
     }
 
     /** The opening SQL runs in turn, so that no rollback can find the marker row absent while it is on its way. */
-    void enlistWithin(String resource, SqlExecutor given) {
+    void enlistWithin(String resource, SqlExecutor executor, boolean isWorker) {
         inTurn(() -> {
-            if (executor != null && !over) {
+            if (within != null && !over) {
                 throw fail("a second within", new RolledBackException("within was called again, as by a framework "
                     + "that retries its callback; repeat the whole transaction", id, true, null));
             }
             begin(null);
             return mustSucceed("within", () -> {
-                Fields answer = enlistAtCoordinator(resource, Wire.EnlistMarker.WITHIN);
-                probe = answer.text(Wire.Enlisted.PROBE);
-                needsClosing = answer.flag(Wire.Enlisted.NEEDS_CLOSING);
-                executor = given;
-                withinResource = resource;
-                withinKind = answer.message(Wire.Enlisted.RESOURCE).text(Wire.Resource.KIND);
-                errorCodes = new LocalBlame.ErrorCodes(
-                    answer.texts(Wire.Enlisted.OUTAGE_ERRORS), answer.texts(Wire.Enlisted.MESSAGE_ERRORS));
+                long limitMs = isWorker ? Math.max(1, left()) : 0;
+                within = new Within(enlistAtCoordinator(resource, Wire.EnlistMarker.WITHIN, limitMs), executor);
                 unjoined.noteJoin(resource);
-                opening = answer.texts(Wire.Enlisted.SQL);
                 runOpeningSql();
                 return null;
             });
@@ -363,7 +365,7 @@ final class Work {
 
     /** To the server, this is a client that is slow to insert its marker row (P128). */
     void restartWithin() {
-        if (executor == null) {
+        if (within == null) {
             throw new IllegalStateException("there is nothing to restart; enlistWithin must succeed first");
         }
         inTurn(() -> {
@@ -378,17 +380,29 @@ final class Work {
 
     private void runOpeningSql() {
         try {
-            for (String sql : opening) {
-                executor.execute(sql);
-            }
+            within.open();
         } catch (Exception error) {
-            refusedResource = new JoinException("within needs an open transaction at the database that is "
-                + "registered as " + withinResource + ", but its first statements failed: " + error.getMessage(),
-                Verdict.causes(error).stream().anyMatch(Verdict::isOutage), error);
+            refusedResource = cannotOpen(within.enlisted, "within needs an open transaction at the database that is "
+                + "registered as " + withinResource() + ", but its first statements failed", error);
             throw refusedResource;
         }
         isOpened = true;
         checkNotEnding("call of within");
+    }
+
+    void undoWithin() {
+        turn.lock();
+        try {
+            if (within != null && !over) {
+                within.undo();
+            }
+        } finally {
+            turn.unlock();
+        }
+    }
+
+    private String withinResource() {
+        return within == null ? null : within.enlisted.name();
     }
 
     /** Records the failure of a part of the work that the program has done itself. */
@@ -399,20 +413,20 @@ final class Work {
     }
 
     void prepareWithin() {
-        if (executor == null) {
+        if (within == null) {
             throw new IllegalStateException("there is nothing to prepare; enlistWithin must succeed first");
         }
         lastTurn();
         try {
             enter();
             mustSucceed("the prepare", () -> {
-                earlier.awaitUnlessAt(withinResource);
-                steps().prepare(lastSends, executor, probe, needsClosing);
+                earlier.awaitUnlessAt(withinResource());
+                steps().prepare(lastSends);
                 return null;
             });
         } catch (RolledBackException error) {
             if (!over && isOpened) {
-                steps().rejectIfMarkerIsGone(executor, probe, needsClosing);
+                steps().rejectIfMarkerIsGone();
             }
             throw error;
         } finally {
@@ -425,9 +439,11 @@ final class Work {
         end(true, last -> last.leaveToDatabase(fault == null ? null : verdict(null)));
     }
 
-    private Fields enlistAtCoordinator(String resource, int marker) {
+    /** {@code limitMs} asks for the guards and time limits of a worker's {@code within}, unless it is 0. */
+    private Enlisted enlistAtCoordinator(String resource, int marker, long limitMs) {
         Encoder request = new Encoder().text(Wire.Enlist.GTRID, id).text(Wire.Enlist.RESOURCE, resource)
-            .number(Wire.Enlist.DEPENDENT, dependent).number(Wire.Enlist.MARKER, marker);
+            .number(Wire.Enlist.DEPENDENT, dependent).number(Wire.Enlist.MARKER, marker)
+            .flag(Wire.Enlist.SCRIPT, true).number(Wire.Enlist.LIMIT_MS, limitMs);
         Fields answer;
         try {
             long waitMs = Math.max(WAIT_MARGIN, waitsEnd() - Clock.now());
@@ -440,12 +456,7 @@ final class Work {
             throw Thread.currentThread().isInterrupted() ? new WaitInterruptedException()
                 : new JoinException(resource + " takes no more transactions for now", true, null);
         }
-        return answer;
-    }
-
-    private Enlisted enlisted(Fields answer) {
-        return new Enlisted(answer.message(Wire.Enlisted.RESOURCE), answer.message(Wire.Enlisted.XID), id, deadline,
-            waitsEnd(), answer.texts(Wire.Enlisted.SQL));
+        return new Enlisted(answer, deadline, waitsEnd());
     }
 
     String export() {
@@ -530,7 +541,7 @@ final class Work {
                 : "only the owner commits; call finish()");
         }
         checkEnded(end(true, last -> {
-            earlier.awaitUnlessAt(withinResource);
+            earlier.awaitUnlessAt(withinResource());
             if (fault == null && finishes && !lastSends.isEmpty()) {
                 try {
                     flush();
@@ -538,7 +549,7 @@ final class Work {
                     fail("a send", error);
                 }
             }
-            if (executor != null && !last.isPrepared()) {
+            if (within != null && !last.isPrepared()) {
                 fail("the commit", new RolledBackException(
                     "within has not returned; call commit() after the database's commit", id, false, null));
             }
@@ -546,7 +557,7 @@ final class Work {
                 if (fault != null) {
                     last.rollBack(() -> verdict(null));
                     // The caller takes the database's transaction for committed, and the server could not check it.
-                    throw executor != null && !last.isChecked()
+                    throw within != null && !last.isChecked()
                         ? rolledBack("rolled back, but the database may have stored its rows", false)
                         : rolledBack("rolled back");
                 }
@@ -570,7 +581,7 @@ final class Work {
                 commit();
                 return next;
             }
-            tracing.commit(() -> earlier.add(steps, withinResource));
+            tracing.commit(() -> earlier.add(steps, withinResource()));
             over = true;
             unjoined.noteEnd();
             batchSizes.keySet().forEach(server.batchLimits()::grow);
@@ -585,7 +596,7 @@ final class Work {
 
     private boolean canReportAhead() {
         return !over && fault == null && steps != null && steps.isPrepared() && !shared && databases.isEmpty()
-            && remotes.isEmpty() && earlier.accepts(withinKind);
+            && remotes.isEmpty() && earlier.accepts(within.enlisted.kind());
     }
 
     void awaitEarlierOutcomes() {
@@ -634,7 +645,7 @@ final class Work {
     }
 
     private boolean canBeFollowed(String queue) {
-        return !over && fault == null && dependent == 0 && executor == null && databases.isEmpty() && remotes.isEmpty()
+        return !over && fault == null && dependent == 0 && within == null && databases.isEmpty() && remotes.isEmpty()
             && batchSizes.containsKey(queue);
     }
 
@@ -657,7 +668,7 @@ final class Work {
     /** Rolls back because of an exception, which may have passed no wrapper of a joined connection. */
     void rollBack(Throwable cause, boolean isBadMessage) {
         end(true, last -> {
-            if (Verdict.isNetworkFailure(cause)) {
+            if (DatabaseErrors.isNetworkFailure(cause)) {
                 databases.values().forEach(DatabaseBranch::noteFailure);
             }
             last.rollBack(() -> isBadMessage ? verdict(cause).forBadMessage() : verdict(cause));
@@ -674,7 +685,7 @@ final class Work {
     Verdict verdict(Throwable given) {
         Throwable known = fault == null ? lastFailure : fault.error;
         // After a failure of within, a framework may throw what has followed from it.
-        Throwable error = given == null || executor != null && fault != null ? known : given;
+        Throwable error = given == null || within != null && fault != null ? known : given;
         for (Throwable each : new Throwable[] {given, error}) {
             RequestedRollbackException requested = RequestedRollbackException.find(each);
             if (requested != null) {
@@ -684,7 +695,10 @@ final class Work {
         if (refusedResource != null && Verdict.causes(error).contains(refusedResource)) {
             return Verdict.outage(Verdict.text(refusedResource, hasCiphertext));
         }
-        Verdict own = Verdict.of(error, errorCodes, databases.values(), receivedBytes, hasCiphertext);
+        // The application may have failed to connect. Without a reason, nothing counts while a database is down.
+        Verdict own = error != null ? Verdict.of(error, hasCiphertext)
+            : Thread.currentThread().isInterrupted() ? Verdict.NONE
+            : new Verdict(Blame.UNKNOWN, databases.isEmpty() ? "" : "the transaction was closed without a commit");
         return Verdict.causes(error).stream().anyMatch(JoinException.class::isInstance) ? own : own.with(facts(error));
     }
 
@@ -694,15 +708,15 @@ final class Work {
     }
 
     private List<Encoder> facts(Throwable error) {
-        Map<String, String> kinds = new LinkedHashMap<>();
-        databases.forEach((resource, database) -> kinds.put(resource, database.enlisted.kind()));
-        if (withinResource != null) {
-            kinds.put(withinResource, withinKind);
-        }
-        List<Encoder> facts = new ArrayList<>(DatabaseErrors.of(error, kinds, hasCiphertext));
+        List<Enlisted> resources = Stream.concat(databases.values().stream().map(each -> each.enlisted),
+            Stream.ofNullable(within).map(each -> each.enlisted)).toList();
+        List<Encoder> facts =
+            new ArrayList<>(new DatabaseErrors(resources, hasCiphertext).of(error, Wire.DatabaseErrorStep.WORK));
         databases.values().stream().filter(DatabaseBranch::isLost)
             .forEach(lost -> facts.add(DatabaseErrors.ofLost(lost, receivedBytes)));
-        if (!batchSizes.isEmpty() && Verdict.causes(error).stream().anyMatch(DatabaseErrors::isMissingQueue)) {
+        // The refusal may come from another queue manager, or from a request outside of the transaction (P227).
+        if (!batchSizes.isEmpty() && Verdict.causes(error).stream()
+                .anyMatch(cause -> RefusedException.has(cause, RefusedException.QUEUE_NOT_FOUND))) {
             facts.add(new Encoder().number(Wire.DatabaseError.CONDITION, Wire.DatabaseErrorCondition.SCHEMA));
         }
         return facts;
@@ -712,7 +726,7 @@ final class Work {
         if (steps == null) {
             databases.values().forEach(DatabaseBranch::stopTimer);
             boolean batch = batchSizes.values().stream().anyMatch(size -> size > 1);
-            steps = new Ending(session, id, List.copyOf(databases.values()), remotes.values(), executor != null, batch,
+            steps = new Ending(session, id, List.copyOf(databases.values()), remotes.values(), within, batch,
                 hasCiphertext);
         }
         return steps;
@@ -803,7 +817,7 @@ final class Work {
         }
         if (!remotes.containsKey(remote)) {
             Enlisted enlisted =
-                enlisted(mayBeRefused("joining " + remote, () -> enlistAtCoordinator(remote, Wire.EnlistMarker.LAST)));
+                mayBeRefused("joining " + remote, () -> enlistAtCoordinator(remote, Wire.EnlistMarker.LAST, 0));
             remotes.put(remote, mustSucceed("joining " + remote, () -> RemoteBranch.start(server, enlisted)));
         }
         return remotes.get(remote).target();

@@ -9,10 +9,12 @@ import javax.transaction.xa.XAResource;
  * for the next branch if necessary. The sessions that one thread enlists in a branch share a connection.
  */
 public final class XaSession extends QueueOperations implements AutoCloseable {
+    private final Server server;
     private final BranchResource resource;
 
     XaSession(Server server) {
         super(null);
+        this.server = server;
         resource = new BranchResource(server);
     }
 
@@ -60,7 +62,12 @@ public final class XaSession extends QueueOperations implements AutoCloseable {
         setRollbackOnly(cause);
         Verdict verdict = work().verdict(cause);
         resource.rollBackNow(cause, verdict);
-        return verdict.ending(null);
+        try {
+            return verdict.facts().isEmpty() ? Ruling.UNKNOWN.ending(verdict)
+                : server.with(session -> Ruling.ask(session, verdict)).ending(verdict);
+        } catch (RequestException unreachable) {
+            return Backoff.Ending.OUTAGE;
+        }
     }
 
     /**

@@ -14,10 +14,9 @@ import java.util.Random;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
-import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** The texts and bytes that come from users, servers and recipes. */
+/** The texts and bytes that come from users and servers. */
 class ParsingTest {
     @ParameterizedTest
     @ValueSource(strings = {"", "127.0.0.1:1801", "ftp://a", "http://", "http://a:0", "http://a:65536", "http://a/b",
@@ -81,18 +80,5 @@ class ParsingTest {
     @Test
     void aLongReasonIsCutBetweenCharacters() {
         assertEquals("x" + "ö".repeat(1_023), new Verdict(Blame.MESSAGE, "x" + "ö".repeat(2_000)).reason());
-    }
-
-    @ParameterizedTest
-    @CsvSource({"postgres://a%40b:pw@db/shop, a@b", "postgresql://ann@db/shop?user=bob, bob", "postgres://db/shop,",
-        "'postgres://ann@one:5432,two:5432/shop', ann"})
-    void theRegisteredUserIsFound(String address, String user) {
-        assertEquals(user, PostgresBranch.userOf(address));
-    }
-
-    @ParameterizedTest
-    @CsvSource({"3.44.5, true", "3.44.6, false", "3.50.6, true", "3.50.7, false", "3.51.2, true", "3.51.3, false"})
-    void unsafeVersionsOfSqliteAreKnown(String version, boolean unsafe) {
-        assertEquals(unsafe, SqliteBranch.hasWalResetBug(version));
     }
 }

@@ -47,9 +47,11 @@ class PoolTest {
     void mysqlWithTwoPhases() throws Exception {
         try (TestDatabase database = TestDatabase.mysql()) {
             server.addResource("shop", "--database", database.url(), "--two-phase");
-            assertOtherBorrowersKeepTheirRows(database, database.jdbcUrl());
-            assertOtherBorrowersKeepTheirRows(database, database.jdbcUrl() + "&useLocalSessionState=true");
-            assertOtherBorrowersKeepTheirRows(database, withMariadbDriver(database));
+            try (HikariDataSource pool = pool(database.jdbcUrl()); Connection lent = pool.getConnection();
+                    Transaction tx = server.client().begin()) {
+                assertTrue(assertThrows(JoinException.class, () -> tx.join("shop", lent)).getMessage()
+                    .contains("DataSource"));
+            }
         }
     }
 
@@ -75,16 +77,11 @@ class PoolTest {
             try (Transaction tx = server.client().begin()) {
                 Connection lent = pool.getConnection();
                 work(tx.join("shop", lent), "3 too early");
-                try {
-                    lent.close();
-                } catch (SQLException refusedRollback) {
-                    assertTrue(lent.isClosed());
-                }
+                lent.close();
                 borrowAndBook(pool, "4 other");
                 assertFalse(assertThrows(RolledBackException.class, tx::commit).isRetryable());
             }
         }
-        Child.eventually("the branch has committed", () -> database.prepared().isEmpty());
         assertEquals(List.of("1 in time", "2 other", "4 other"), database.bookings());
     }
 

@@ -9,7 +9,6 @@ import static org.junit.jupiter.api.Assertions.assertSame;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import handfast.LocalBlame.ErrorCodes;
 import java.io.IOException;
 import java.lang.reflect.Proxy;
 import java.nio.charset.StandardCharsets;
@@ -33,7 +32,6 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
-import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.postgresql.ds.PGSimpleDataSource;
 
@@ -116,17 +114,6 @@ class TransactionTest {
         }
         assertEquals(List.of(), ledger.bookings());
         assertEquals(List.of(afterBadValue ? List.of(1, 0) : List.of(0, 1)), counts());
-    }
-
-    @ParameterizedTest
-    @CsvSource({"1305, (conn=5) SAVEPOINT SAVEPOINT_1 does not exist, NONE",
-        "1305, SAVEPOINT before booking does not exist, NONE",
-        "1305, SAVEPOINT handfast_begun does not exist, MESSAGE",
-        "1305, FUNCTION shop.tax does not exist, NONE",
-        "1644, no such item: SAVEPOINT x does not exist, MESSAGE"})
-    void aSavepointThatMariadbHasDroppedIsAConflict(int number, String text, Blame blame) {
-        SQLException error = new SQLException(text, "42000", number);
-        assertEquals(blame, Verdict.of(new IllegalStateException(error), ErrorCodes.NONE, List.of(), 0, false).blame());
     }
 
     @Test
@@ -257,15 +244,26 @@ class TransactionTest {
         }
     }
 
-    @Test
-    void aCommitBehindTheWrapperDeadLettersTheMessage() throws Exception {
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void aCommitBehindTheWrapperIsRefusedAndDeadLettersTheMessage(boolean commits) throws Exception {
         try (Connection connection = ledger.connect(); Transaction tx = hf.begin()) {
-            TestDatabase.book(tx.join("ledger", connection), tx.receive(queue, WAIT).text());
-            connection.commit();
-            assertFalse(assertThrows(RolledBackException.class, tx::commit).isRetryable());
+            book(tx.join("ledger", connection), tx.receive(queue, WAIT).text());
+            assertThrows(SQLException.class, connection::commit);
+            assertFalse(assertThrows(RolledBackException.class, commits ? tx::commit : tx::rollback).isRetryable());
         }
-        assertEquals(List.of(), server.texts(queue));
+        assertEquals(List.of(), ledger.bookings());
         assertEquals(queue, hf.receive("dead-letter", WAIT).deadLetter().queue());
+    }
+
+    @Test
+    void aTransactionGoesOnAfterARefusedTrySend() throws Exception {
+        try (Transaction tx = hf.begin()) {
+            assertThrows(RefusedException.class, () -> tx.trySend("missing", Message.text("never")));
+            tx.trySend(queue, Message.text("overflow"));
+            tx.commit();
+        }
+        assertEquals(List.of("order", "overflow"), server.texts(queue));
     }
 
     @ParameterizedTest
@@ -368,44 +366,5 @@ class TransactionTest {
         hf.send(next, hf.receive(queue, WAIT).toMessage());
         assertEquals(first, new String(hf.receive(next, WAIT).correlationId(), StandardCharsets.UTF_8));
         assertEquals(0, hf.receive(next, WAIT).correlationId().length);
-    }
-
-    @Test
-    void aDependentFinishesAndOnlyTheOwnerCommits() throws Exception {
-        try (Transaction owner = hf.begin()) {
-            TestDatabase.book(owner.join("ledger", pool("postgres")), owner.receive(queue, WAIT).text());
-            String token = owner.export();
-            try (Transaction dependent = hf.joinTransaction(token + "\n")) {
-                assertTrue(assertThrows(RefusedException.class, () -> hf.joinTransaction(token)).getMessage()
-                    .contains("this token is not valid here"));
-                dependent.join("stock", pool("stock")).createStatement().execute("create table picked ()");
-                dependent.sendWithCommit(queue, Message.text("pick"));
-                assertTrue(assertThrows(IllegalStateException.class, dependent::commit).getMessage()
-                    .contains("only the owner commits"));
-                dependent.finish();
-            }
-            assertEquals(1, ledger.prepared().size());
-            owner.commit();
-        }
-        assertEquals(List.of("pick"), server.texts(queue));
-        assertEquals(List.of("order"), ledger.bookings());
-        Child.eventually("the dependent's branch commits", () -> ledger.prepared().isEmpty());
-        try (Connection stock = pool("stock").getConnection()) {
-            stock.createStatement().execute("drop table picked");
-        }
-    }
-
-    @Test
-    void aDependentThatDoesNotFinishRollsAllBack() throws Exception {
-        try (Transaction owner = hf.begin()) {
-            owner.receive(queue, WAIT);
-            try (Transaction dependent = hf.joinTransaction(owner.export())) {
-                dependent.send(queue, Message.text("never"));
-                assertTrue(assertThrows(RefusedException.class, () -> dependent.join("ledger", pool("postgres")))
-                    .getMessage().contains("--two-phase"));
-            }
-            assertThrows(RolledBackException.class, owner::commit);
-        }
-        assertEquals(List.of("order"), server.texts(queue));
     }
 }

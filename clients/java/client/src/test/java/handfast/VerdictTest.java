@@ -4,13 +4,11 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import handfast.LocalBlame.ErrorCodes;
 import java.sql.SQLException;
 import java.sql.SQLTimeoutException;
 import java.time.Duration;
 import java.util.Arrays;
 import java.util.List;
-import java.util.Map;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
@@ -26,14 +24,6 @@ class VerdictTest {
     }
 
     @ParameterizedTest
-    @CsvSource({"9002, NONE", "2628, MESSAGE", "50000, UNKNOWN"})
-    void theDialectClassesAWrappedError(int number, Blame blame) {
-        ErrorCodes codes = new ErrorCodes(List.of("9002"), List.of("2628"));
-        Throwable error = new IllegalStateException(new SQLException("refused", "S0002", number) { });
-        assertEquals(blame, Verdict.of(error, codes, List.of(), 0, false).blame());
-    }
-
-    @ParameterizedTest
     @CsvSource({"Duplicate entry for key PRIMARY, 1062, mysql", "ORA-01400: cannot insert NULL, 1400, ''",
         "Connection is not available, 0, ''"})
     void anErrorOfJavaSqlNamesItsDatabaseByItsFields(String text, int number, String database) {
@@ -41,10 +31,9 @@ class VerdictTest {
     }
 
     @Test
-    void aFailedOptimisticLockIsAConflictAndAnOutage() {
+    void aFailedOptimisticLockIsAConflict() {
         Throwable error = new IllegalStateException(new OptimisticLockException(null) { });
         assertEquals(List.of((long) Wire.DatabaseErrorCondition.CONFLICT), conditions(error));
-        assertEquals(Backoff.Ending.OUTAGE, Verdict.of(error, null, List.of(), 0, false).ending(null));
     }
 
     @Test
@@ -54,7 +43,7 @@ class VerdictTest {
     }
 
     private static List<Long> conditions(Throwable error) {
-        return DatabaseErrors.of(error, Map.of(), false).stream()
+        return new DatabaseErrors(List.of(), false).of(error, Wire.DatabaseErrorStep.WORK).stream()
             .map(Encoder::delimited).map(bytes -> Arrays.copyOfRange(bytes.array(), 1, bytes.limit()))
             .map(cause -> new Fields(cause).number(Wire.DatabaseError.CONDITION)).toList();
     }
@@ -72,7 +61,7 @@ class VerdictTest {
             new StackTraceElement("org.hibernate.Session", "flush", "Session.java", 5),
             new StackTraceElement("com.example.Shop", "book", "Shop.java", 12),
             new StackTraceElement("com.example.Main", "main", "Main.java", 3)});
-        String reason = Verdict.of(error, null, List.of(), 0, false).reason();
+        String reason = Verdict.of(error, false).reason();
         assertTrue(reason.lines().findFirst().orElseThrow().endsWith("€ (at Shop.java:12)"), reason);
     }
 }

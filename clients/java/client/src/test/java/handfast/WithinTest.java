@@ -51,7 +51,7 @@ class WithinTest {
         assertEquals(List.of(List.of(), List.of("lamp")), List.of(server.texts("orders"), server.texts("shipments")));
         try (Connection db = dataSource.getConnection();
                 ResultSet rows = db.createStatement().executeQuery("select group_concat(body) from booking")) {
-            assertEquals(List.of("lamp"), DatabaseBranch.row(rows));
+            assertEquals("lamp", rows.getString(1));
         }
     }
 

@@ -6,11 +6,14 @@ import jakarta.jms.MessageFormatException;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
+import java.util.regex.Pattern;
 
 /** The message properties with which programs for ActiveMQ Artemis schedule, deduplicate and read dead letters. */
 final class ArtemisProperties {
     private static final String SCHEDULED = "_AMQ_SCHED_DELIVERY";
     private static final String DUPLICATE_ID = "_AMQ_DUPL_ID";
+    /** A selector's text literal, or else the name of an origin. */
+    private static final Pattern ORIGIN = Pattern.compile("('[^']*')|\\b_AMQ_ORIG_(QUEUE|ADDRESS)\\b");
 
     private ArtemisProperties() { }
 
@@ -31,6 +34,12 @@ final class ArtemisProperties {
         Object id = message.properties().get(DUPLICATE_ID);
         return id == null ? null
                 : SendOptions.DEFAULT.withOnce("jms " + Texts.hash(queue.toLowerCase(Locale.ROOT), id.toString()));
+    }
+
+    /** Returns a selector that names the origin of a dead letter as the server does. */
+    static String translate(String selector) {
+        return ORIGIN.matcher(selector)
+                .replaceAll(found -> found.group(1) == null ? "JMS_Handfast_OriginalQueue" : "$1");
     }
 
     static void addOrigin(Received letter, Map<String, Object> properties) {

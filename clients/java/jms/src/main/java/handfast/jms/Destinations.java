@@ -193,7 +193,7 @@ final class Destinations {
             return new Source(name, CorrelationIds.toNative(correlationId), null);
         }
         Errors.runChecked(() -> client.checkSelector(name, selector));
-        return new Source(name, null, selector);
+        return new Source(name, null, ArtemisProperties.translate(selector));
     }
 
     private boolean hasConsumer(String name) throws JMSException {

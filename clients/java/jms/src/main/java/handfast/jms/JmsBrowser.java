@@ -31,7 +31,8 @@ final class JmsBrowser implements QueueBrowser {
         this.queue = queue;
         this.selector = Selector.normalize(selector);
         Handfast client = session.connection().client();
-        first = this.selector == null ? PeekOptions.first(PAGE) : PeekOptions.first(PAGE).withSelector(selector);
+        first = this.selector == null ? PeekOptions.first(PAGE)
+                : PeekOptions.first(PAGE).withSelector(ArtemisProperties.translate(selector));
         if (this.selector != null) {
             // The check for a receive would refuse a selector on a queue in strict order.
             Errors.runChecked(() -> client.peek(queue.getQueueName(), first.after(LAST_PLACE)));

@@ -196,7 +196,8 @@ class MappingTest extends ServerFixture {
             tx.reject(tx.receive(queue.getQueueName(), PATIENCE), "no such item");
             tx.commit();
         }
-        Message dead = next(letters);
+        String selector = "_AMQ_ORIG_QUEUE = '" + queue.getQueueName() + "'";
+        Message dead = session.createConsumer(letters, selector).receive(WAIT);
         for (String origin : List.of("JMS_Handfast_OriginalQueue", "_AMQ_ORIG_QUEUE", "_AMQ_ORIG_ADDRESS")) {
             assertEquals(queue.getQueueName(), dead.getStringProperty(origin));
         }

@@ -84,6 +84,17 @@ class OutboundAdapterTest extends ServerFixture {
     }
 
     @Test
+    void aRefusedSendRollsBackTheTransaction() throws Exception {
+        pooled.getLocalTransaction().begin();
+        try (JMSContext context = bound.createContext()) {
+            JMSProducer producer = context.createProducer().send(queue, "never");
+            assertThrows(JMSRuntimeException.class, () -> producer.send(context.createQueue("missing"), "never"));
+        }
+        assertThrows(ResourceException.class, pooled.getLocalTransaction()::commit);
+        assertEquals(0, count(queue));
+    }
+
+    @Test
     void aFactoryThatIsNotTransactionalSendsAtOnceAlthoughThePoolEnlists() throws Exception {
         managed.setTransactional(false);
         resource.start(xid, XAResource.TMNOFLAGS);

@@ -7,9 +7,7 @@ import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import handfast.SendOptions;
-import jakarta.jms.Connection;
 import jakarta.jms.DeliveryMode;
-import jakarta.jms.Destination;
 import jakarta.jms.IllegalStateException;
 import jakarta.jms.InvalidDestinationException;
 import jakarta.jms.JMSException;
@@ -26,7 +24,6 @@ import jakarta.jms.Session;
 import jakarta.jms.TopicConnection;
 import jakarta.jms.TopicSession;
 import jakarta.jms.TransactionRolledBackException;
-import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
@@ -240,23 +237,5 @@ class SessionTest extends ServerFixture {
         for (int i = 0; i < calls.length; i++) {
             assertThrows(IllegalStateException.class, calls[i], "call " + i);
         }
-    }
-
-    @Test
-    void theObserverSeesNoConsumerThatJoinsTheThreadsTransaction() throws JMSException {
-        List<Destination> seen = new ArrayList<>();
-        factory.observeConsumers(seen::add);
-        Queue other = newQueue(Map.of());
-        send(queue, "lamp");
-        try (Connection observed = factory.createConnection()) {
-            observed.start();
-            Session listening = observed.createSession(Session.SESSION_TRANSACTED);
-            SessionTransaction.of(listening.createConsumer(queue).receive(WAIT)).bindThread();
-            listening.createConsumer(other);
-            observed.createSession().createConsumer(other);
-        } finally {
-            SessionTransaction.unbindThread();
-        }
-        assertEquals(List.of(queue, other), seen);
     }
 }
