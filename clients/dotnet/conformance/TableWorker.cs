@@ -10,6 +10,7 @@ namespace Handfast.Conformance;
 internal static class TableWorker
 {
     private static readonly HttpClient Http = new(new SocketsHttpHandler { UseProxy = false });
+    private static readonly HandfastClient Client = new();
 
     private static string Resource => Setting("RESOURCE")!;
 
@@ -17,10 +18,9 @@ internal static class TableWorker
     {
         using var stop = new CancellationTokenSource();
         using var signal = CrashHistory.CancelOnTermination(stop);
-        await using var client = new HandfastClient();
         // The driver blocks its threads.
         ThreadPool.SetMinThreads(64, 1);
-        var worker = new HandfastWorker(client)
+        var worker = new HandfastWorker(Client)
         {
             Around = PrintAsync,
             Grace = Setting("GRACE_MS") is { } grace ? Millis(grace) : null,
@@ -49,8 +49,9 @@ internal static class TableWorker
         };
         _ = Setting("BATCH") is { } batch
             ? worker.HandleBatch(fields[0], Number(batch), (_, _, _) => Task.CompletedTask, options)
-            : DatabaseFor(fields[1]) is { } database ? worker.Handle(fields[0], database, HandleAsync, options)
-            : worker.Handle(fields[0], (tx, message, token) => HandleAsync(tx, message, null, token), options);
+            : DatabaseFor(fields[1]) is { } database ? worker.Handle(
+                fields[0], database, (tx, message, db, token) => HandleAsync(tx, message.Text, db, token), options)
+            : worker.Handle(fields[0], (tx, message, token) => HandleAsync(tx, message.Text, null, token), options);
     }
 
     private static HandlerDatabase<DbTransaction>? DatabaseFor(string mode) => mode switch
@@ -74,12 +75,12 @@ internal static class TableWorker
     }
 
     private static async Task HandleAsync(
-        HandfastTransaction tx, ReceivedMessage message, DbTransaction? db, CancellationToken token)
+        HandfastTransaction tx, string body, DbTransaction? db, CancellationToken token)
     {
         using var control = new TcpClient { NoDelay = true };
         await control.ConnectAsync(IPAddress.Loopback, Number(Setting("CONTROL")!), CancellationToken.None);
         using var lines = new StreamReader(control.GetStream());
-        for (var answer = message.Text; answer is not null;)
+        for (var answer = body; answer is not null;)
         {
             await control.GetStream().WriteAsync(Bytes.Of($"{answer}\n"), CancellationToken.None);
             var line = await lines.ReadLineAsync(CancellationToken.None) ?? throw new EndOfStreamException();
@@ -105,6 +106,12 @@ internal static class TableWorker
                 await tx.SendAsync(queue, body, token),
             ["send-waiting", var rest] when rest.Split(' ', 2) is [var queue, var body] =>
                 await tx.SendAsync(queue, new(body), new() { Wait = TimeSpan.FromSeconds(1) }, token),
+            ["try-send", var rest] when rest.Split(' ', 2) is [var queue, var body] =>
+                await OkAsync(Tasks.FailureOfAsync(() => tx.SendAsync(queue, body, token))),
+            ["try-db-commit"] => await OkAsync(Tasks.FailureOfAsync(() => db!.CommitAsync(CancellationToken.None))),
+            ["within", var rest] when rest.Split(' ', 2) is [var queue, var body] =>
+                await OkAsync(PlaceAsync(queue, body)),
+            ["spawn", var body] => await OkAsync(Task.FromResult(HandleAsync(tx, body, db, token))),
             ["id"] => tx.Id,
             ["try-commit"] => await OkAsync(Tasks.FailureOfAsync(() => tx.CommitAsync(token))),
             ["try-receive", var queue] =>
@@ -119,6 +126,16 @@ internal static class TableWorker
             ["retry", var delay] => throw new RetryAfterException(Millis(delay)),
             _ => throw new ArgumentException($"unknown line {line}"),
         };
+
+    /// <summary>A function of a web application, which knows nothing of the handler.</summary>
+    private static async Task PlaceAsync(string queue, string body)
+    {
+        await using var connection = Connect();
+        await using var work = await connection.BeginTransactionAsync();
+        await work.ExecuteAsync("insert into booking (body) values (?)", body);
+        await Client.WithinAsync(Resource, sql => work.ExecuteAsync(sql), tx => tx.SendAsync(queue, body));
+        await work.CommitAsync();
+    }
 
     private static void ExecuteOutside(string url, string sql)
     {

@@ -9,7 +9,7 @@ namespace Handfast;
 /// A cancellation token ends only a wait: for a connection, a message, capacity or a lease. A request that is under way
 /// completes, so that its result is known. Each queue name may also be a path name or a format name of MSMQ.
 /// The client takes no part in a <c>TransactionScope</c>. Its sends, receives and transactions throw
-/// <see cref="InvalidOperationException"/> in one that <c>Handfast.Messaging</c> has joined.
+/// <see cref="InvalidOperationException"/> in one, unless it suppresses the transaction.
 /// </remarks>
 public sealed partial class HandfastClient : MessageSender, IDisposable
 {
@@ -108,6 +108,9 @@ public sealed partial class HandfastClient : MessageSender, IDisposable
     /// Runs <paramref name="body"/> in a new transaction, which commits if and when a framework commits the database
     /// transaction that it has open. No further call is needed. If this throws, let the framework roll back.
     /// </summary>
+    /// <exception cref="InvalidOperationException">
+    /// The caller's transaction has received a message, and has not joined this database.
+    /// </exception>
     /// <param name="resource">The name under which the database is registered, without two-phase commit.</param>
     /// <param name="execute">Runs a statement without parameters and results in the framework's transaction.</param>
     /// <param name="body">The work. It must not commit the transaction that it gets.</param>

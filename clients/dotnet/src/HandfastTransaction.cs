@@ -148,7 +148,7 @@ public sealed partial class HandfastTransaction : QueueOperations, IDisposable
     /// </exception>
     /// <exception cref="HeuristicException">A resource has ended otherwise than decided.</exception>
     /// <exception cref="InvalidOperationException">
-    /// The call is in a <c>TransactionScope</c> that Handfast has joined. The transaction stays open.
+    /// The call is in a <c>TransactionScope</c>. The transaction stays open.
     /// </exception>
     public Task CommitAsync(CancellationToken cancellationToken = default)
     {

@@ -5,8 +5,8 @@ namespace Handfast;
 /// turns.
 /// </summary>
 /// <remarks>
-/// After a failed receive, or a call whose response was lost, the transaction can only be rolled back. Any other
-/// refusal leaves it usable.
+/// After a failed receive, send or reply, or a call whose response was lost, the transaction can only be rolled back.
+/// Any other refusal leaves it usable.
 /// </remarks>
 public class QueueOperations : MessageSender
 {

@@ -225,28 +225,6 @@ internal static class OdbcTests
         }
     }
 
-    [Test]
-    public static async Task AHandlerThatUsesOnlyTheClientsWithinIsWarned()
-    {
-        var (ledger, orders) = (Visible, Server.NewQueue("a", "b"));
-        using var connection = ledger.Open();
-        // The shared client may have connected before the database was registered.
-        using var client = await HandfastClient.ConnectAsync(Server.Url);
-        Assert.Equal("", Handle(tx => tx.WithinAsync(ledger.Name, Executor(connection), BookAsync)));
-        Assert.Contains("only the client's WithinAsync", Handle(_ => BookAsync()));
-
-        Task BookAsync() =>
-            client.WithinAsync(ledger.Name, Executor(connection), _ => Executor(connection)(Insert));
-
-        string Handle(Func<HandfastTransaction, Task> work) => Traced(() => client.RunAsync(async tx =>
-        {
-            await tx.ReceiveAsync(orders, Assert.Patience);
-            connection.Execute("begin");
-            await work(tx);
-            connection.Execute("commit");
-        }).GetAwaiter().GetResult());
-    }
-
     private static TestDatabase Emptied(int index)
     {
         using var connection = Registered.Value[index].Open();

@@ -1,5 +1,6 @@
 using System.Data.Common;
 using System.Runtime.CompilerServices;
+using System.Transactions;
 
 namespace Handfast.Tests;
 
@@ -57,6 +58,32 @@ internal static class TransactionTests
             await work.CommitAsync();
             return result;
         }
+    }
+
+    [Test]
+    public static async Task AfterAReceiveTheClientsWithinNeedsAJoinOrASuppressedScope()
+    {
+        var (queue, database) = (Server.NewQueue("order"), TestDatabase.Sqlite());
+        await using var connection = database.Open();
+        await using var tx = Client.Begin();
+        await tx.ReceiveAsync(queue);
+        await Assert.ThrowsAsync<InvalidOperationException>(() => SendAsync("never"));
+        using (new TransactionScope(TransactionScopeOption.Suppress, TransactionScopeAsyncFlowOption.Enabled))
+        {
+            connection.Execute("begin immediate");
+            await SendAsync("suppressed");
+            connection.Execute("commit");
+        }
+        connection.Execute("begin immediate");
+        await tx.WithinAsync(database.Name, ExecuteAsync, () => SendAsync("joined"));
+        connection.Execute("commit");
+        await tx.CommitAsync();
+        await Assert.EventuallyAsync(async () => await Server.TextsAsync(queue) is ["suppressed", "joined"]);
+
+        Task SendAsync(string text) =>
+            Client.WithinAsync(database.Name, ExecuteAsync, own => own.SendAsync(queue, text));
+
+        Task ExecuteAsync(string sql) => Task.Run(() => connection.Execute(sql));
     }
 
     [Test]

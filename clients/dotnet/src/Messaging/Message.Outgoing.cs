@@ -29,8 +29,7 @@ public partial class Message
                 + "set HandfastSettings.SigningKey, and UseAuthentication or UseEncryption");
         }
         var leaves = IsRemote(from.ToServer(destination.Destination));
-        var types = EventsOf(AcknowledgeType) != 0 && HasLostAdministrationQueue(from, leaves) ? 0 : AcknowledgeType;
-        var acknowledge = EventsOf(types);
+        var acknowledge = EventsOf(AcknowledgeType);
         var message = new OutgoingMessage(Serialize())
         {
             Label = Label,
@@ -50,7 +49,7 @@ public partial class Message
             SignWith = UseAuthentication ? SigningKey() : null,
             EncryptTo = UseEncryption ? RecipientOf(destination.Name) : null,
         };
-        AddHeaders(message.Headers, types == TypesOf(acknowledge) ? 0 : types);
+        AddHeaders(message.Headers, AcknowledgeType == TypesOf(acknowledge) ? 0 : AcknowledgeType);
         // At another server, the name would stand for another queue.
         if (acknowledge == 0 && !leaves && AdministrationQueue?.Location.NameIfValid is { } name)
         {
@@ -89,15 +88,10 @@ public partial class Message
 
     private static bool IsRemote(string name) => name.Contains("@");
 
-    private static string? ReportQueueName(Machine from)
-    {
-        if (HandfastSettings.ReportQueue is { } path)
-        {
-            return from.ToServer(new QueuePath(path).Name);
-        }
-        Warning.Once("UseTracing has no effect without HandfastSettings.ReportQueue");
-        return null;
-    }
+    private static string ReportQueueName(Machine from) => HandfastSettings.ReportQueue is { } path
+        ? from.ToServer(new QueuePath(path).Name)
+        : throw new MessageQueueException(
+            MessageQueueErrorCode.InsufficientProperties, "UseTracing needs HandfastSettings.ReportQueue");
 
     /// <summary>Always asks the own server, because whoever chooses the key can read the body.</summary>
     private static PublicKey RecipientOf(string queue)
@@ -124,34 +118,6 @@ public partial class Message
 
     private string AdministrationQueueName() => AdministrationQueue?.Location.Name ?? throw new MessageQueueException(
         MessageQueueErrorCode.InsufficientProperties, "a message with an AcknowledgeType needs an AdministrationQueue");
-
-    /// <summary>Whether a received message asks for acknowledgments that this send cannot ask for again.</summary>
-    private bool HasLostAdministrationQueue(Machine from, bool leaves)
-    {
-        var name = AdministrationQueueName();
-        if (received?.AcknowledgeTo is not { } asked || name != Home.FromServer(asked))
-        {
-            return false;
-        }
-        try
-        {
-            // A remote acknowledges only to the server from which it has the message.
-            if (!IsRemote(from.ToServer(name)) || !leaves)
-            {
-                Machines.CheckSend(from, name);
-                return false;
-            }
-        }
-        catch (MessageQueueException error) when (error.InnerException is RefusedException refused)
-        {
-            if (refused.Code is not (RefusalCode.QueueNotFound or RefusalCode.AccessDenied))
-            {
-                return false;
-            }
-        }
-        Warning.Once("a message is sent on without its AcknowledgeType, as its AdministrationQueue is unavailable");
-        return true;
-    }
 
     /// <summary>Returns null without a key, if the program has not asked for a signature.</summary>
     private PrivateKey? SigningKey()

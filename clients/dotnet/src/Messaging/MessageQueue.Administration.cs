@@ -44,6 +44,7 @@ public partial class MessageQueue
     public static void Delete(string path)
     {
         var name = Checked(path).Name;
+        OutgoingQueues.CheckIsNone(Machine.Of(name), name);
         Machine.Of(name).Ask(name, (client, queue) => client.DeleteQueueAsync(queue, discard: true));
     }
 
@@ -111,7 +112,7 @@ public partial class MessageQueue
         CheckAccess(AccessMode.HasFlag(QueueAccessMode.Receive), "purge");
         if (!IsAdmin)
         {
-            OutgoingQueues.Warn(Home, Location.Name);
+            OutgoingQueues.CheckIsNone(Home, Location.Name);
         }
         Home.Ask(Location.Name, (client, queue) => client.PurgeQueueAsync(queue));
     }

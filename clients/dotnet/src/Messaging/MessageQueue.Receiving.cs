@@ -28,16 +28,16 @@ public partial class MessageQueue : IEnumerable
     public Message Receive(TimeSpan timeout, MessageQueueTransaction transaction) =>
         InTime(Open(isReceive: true).Receive(Deadline.After(timeout), null, SharedTransaction.Of(transaction)));
 
-    public Message Receive(TimeSpan timeout, MessageQueueTransactionType transactionType) =>
-        InTime(Open(isReceive: true).Receive(Deadline.After(timeout), null, SharedTransaction.Of(transactionType)));
+    public Message Receive(TimeSpan timeout, MessageQueueTransactionType transactionType) => InTime(
+        Open(isReceive: true).Receive(Deadline.After(timeout), null, SharedTransaction.OfReceive(transactionType)));
 
     public Message Receive(TimeSpan timeout, Cursor cursor) => Receive(timeout, cursor, Alone);
 
     public Message Receive(TimeSpan timeout, Cursor cursor, MessageQueueTransaction transaction) =>
         InTime(Open(isReceive: true).Receive(Deadline.After(timeout), cursor, SharedTransaction.Of(transaction)));
 
-    public Message Receive(TimeSpan timeout, Cursor cursor, MessageQueueTransactionType transactionType) =>
-        InTime(Open(isReceive: true).Receive(Deadline.After(timeout), cursor, SharedTransaction.Of(transactionType)));
+    public Message Receive(TimeSpan timeout, Cursor cursor, MessageQueueTransactionType transactionType) => InTime(
+        Open(isReceive: true).Receive(Deadline.After(timeout), cursor, SharedTransaction.OfReceive(transactionType)));
 
     public Message ReceiveById(string id) => ReceiveById(id, Alone);
 
@@ -45,7 +45,7 @@ public partial class MessageQueue : IEnumerable
         Receive(Search.ById(id), null, SharedTransaction.Of(transaction));
 
     public Message ReceiveById(string id, MessageQueueTransactionType transactionType) =>
-        Receive(Search.ById(id), null, SharedTransaction.Of(transactionType));
+        Receive(Search.ById(id), null, SharedTransaction.OfReceive(transactionType));
 
     public Message ReceiveById(string id, TimeSpan timeout) => ReceiveById(id, timeout, Alone);
 
@@ -53,7 +53,7 @@ public partial class MessageQueue : IEnumerable
         Receive(Search.ById(id), timeout, SharedTransaction.Of(transaction));
 
     public Message ReceiveById(string id, TimeSpan timeout, MessageQueueTransactionType transactionType) =>
-        Receive(Search.ById(id), timeout, SharedTransaction.Of(transactionType));
+        Receive(Search.ById(id), timeout, SharedTransaction.OfReceive(transactionType));
 
     public Message ReceiveByCorrelationId(string correlationId) => ReceiveByCorrelationId(correlationId, Alone);
 
@@ -61,7 +61,7 @@ public partial class MessageQueue : IEnumerable
         Receive(Search.ByCorrelationId(correlationId), null, SharedTransaction.Of(transaction));
 
     public Message ReceiveByCorrelationId(string correlationId, MessageQueueTransactionType transactionType) =>
-        Receive(Search.ByCorrelationId(correlationId), null, SharedTransaction.Of(transactionType));
+        Receive(Search.ByCorrelationId(correlationId), null, SharedTransaction.OfReceive(transactionType));
 
     public Message ReceiveByCorrelationId(string correlationId, TimeSpan timeout) =>
         ReceiveByCorrelationId(correlationId, timeout, Alone);
@@ -72,7 +72,7 @@ public partial class MessageQueue : IEnumerable
 
     public Message ReceiveByCorrelationId(
         string correlationId, TimeSpan timeout, MessageQueueTransactionType transactionType) =>
-        Receive(Search.ByCorrelationId(correlationId), timeout, SharedTransaction.Of(transactionType));
+        Receive(Search.ByCorrelationId(correlationId), timeout, SharedTransaction.OfReceive(transactionType));
 
     public Message ReceiveByLookupId(long lookupId) => ReceiveByLookupId(MessageLookupAction.Current, lookupId, Alone);
 
@@ -81,7 +81,7 @@ public partial class MessageQueue : IEnumerable
 
     public Message ReceiveByLookupId(
         MessageLookupAction action, long lookupId, MessageQueueTransactionType transactionType) =>
-        Receive(Search.ByLookupId(action, lookupId), null, SharedTransaction.Of(transactionType));
+        Receive(Search.ByLookupId(action, lookupId), null, SharedTransaction.OfReceive(transactionType));
 
     public Message Peek() => Peek(InfiniteTimeout);
 

@@ -192,7 +192,7 @@ public partial class MessageQueue : Component
         catch (MessageQueueException error) when (error.MessageQueueErrorCode is MessageQueueErrorCode.AccessDenied
             or MessageQueueErrorCode.QueueNotFound or MessageQueueErrorCode.QueueDeleted
             or MessageQueueErrorCode.SharingViolation or MessageQueueErrorCode.QueueNotAvailable
-            or MessageQueueErrorCode.InsufficientResources)
+            or MessageQueueErrorCode.InsufficientResources or MessageQueueErrorCode.UnsupportedOperation)
         {
             return error.IsRefusal(RefusalCode.QueueFull);
         }
@@ -206,7 +206,7 @@ public partial class MessageQueue : Component
         message.Label = label ?? message.Label;
         if (HandlerEnlistment.Current is { } handler)
         {
-            handler.Send(work, message.ResponseQueue?.Location.Name, used => Transmit(message, used, isTransactional));
+            handler.Send(work, message.ResponseQueue?.Location.Name, () => Transmit(message, work, isTransactional));
         }
         else
         {

@@ -1,33 +1,22 @@
 namespace Handfast.Messaging;
 
-/// <summary>Tells a program that it reads a local outgoing queue, where MSMQ would read the other machine's.</summary>
+/// <summary>Keeps a program from using a local outgoing queue where MSMQ would use the other machine's queue.</summary>
 internal static class OutgoingQueues
 {
-    /// <summary>Warns once for each machine. Returns the remedy, or null if the queue is not a remote's.</summary>
-    public static string? Warn(Machine reached, string name)
+    /// <summary>Returns true, or throws if the name is that of a remote's queue at the own server.</summary>
+    public static bool CheckIsNone(Machine reached, string name)
     {
         if (reached.Remote is not null || QueuePath.Split(name).Remote is not { } remote
-            || remote.Equals(reached.ReportedName, StringComparison.OrdinalIgnoreCase) || IsLocal(reached, name))
+            || remote.Equals(reached.ReportedName, StringComparison.OrdinalIgnoreCase))
         {
-            return null;
+            return true;
         }
-        var remedy = $"to read from {remote}, set HandfastSettings.Machines[\"{remote}\"] = (url, key)";
-        Warning.Once($"a peek or purge of a queue of {remote} uses the local outgoing queue; {remedy}, or else "
-            + "open the outgoing queue with QueueAccessMode.PeekAndAdmin or ReceiveAndAdmin");
-        return remedy;
-    }
-
-    /// <summary>Only the server knows its <c>--host-name</c> values.</summary>
-    private static bool IsLocal(Machine own, string name)
-    {
-        try
-        {
-            var shown = own.Ask(QueuePath.Whole(name), (client, queue) => client.GetQueueAsync(queue));
-            return QueuePath.Split(shown.Name).Remote is null;
-        }
-        catch (MessageQueueException error) when (error.InnerException is RefusedException)
-        {
-            return false;
-        }
+        // Only the server knows its --host-name values.
+        var shown = Machines.Resolve(reached, QueuePath.Whole(name));
+        return shown is not null && QueuePath.Split(shown).Remote is null ? true : throw new MessageQueueException(
+            shown is null ? MessageQueueErrorCode.QueueNotFound : MessageQueueErrorCode.UnsupportedOperation,
+            $"{name} is no local queue; to use the queue at {remote}, set HandfastSettings.Machines"
+            + $"[\"{remote}\"] = (url, key); to open the outgoing queue, use QueueAccessMode.PeekAndAdmin or "
+            + "ReceiveAndAdmin");
     }
 }

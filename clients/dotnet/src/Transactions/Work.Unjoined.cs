@@ -1,33 +1,30 @@
-using System.Collections.Concurrent;
-
 namespace Handfast;
 
-/// <summary>Warns of a transaction whose handler writes only through a client's <c>WithinAsync</c>.</summary>
+/// <summary>Refuses a client's <c>WithinAsync</c> beside a transaction that has received.</summary>
 internal sealed partial class Work
 {
-    /// <summary>The <see cref="clientsResources"/> of the transaction that has last received in this flow.</summary>
-    private static readonly AsyncLocal<ConcurrentDictionary<string, bool>> Receiving = new();
-
-    private ConcurrentDictionary<string, bool>? clientsResources;
+    /// <summary>The transaction that has last received in this flow. A forgotten one must still be collected.</summary>
+    private static readonly AsyncLocal<WeakReference<Work>> Receiving = new();
 
     /// <summary>The caller must not be an async method, whose return would undo this.</summary>
     public Work AsReceiver()
     {
-        Receiving.Value = clientsResources ??= new(concurrencyLevel: 1, capacity: 1);
+        Receiving.Value = new(this);
         return this;
     }
 
-    private void WarnIfUnjoined()
+    private static void CheckReceiverHasJoined(string resource)
     {
-        if (clientsResources is not { IsEmpty: false } || batchSizes.Count == 0)
+        if (Receiving.Value?.TryGetTarget(out var receiver) == true
+            && receiver is { isOver: false, batchSizes.Count: > 0 }
+            && !receiver.databases.Select(each => each.Name).Append(receiver.enclosure?.Resource ?? "")
+                .Contains(resource, StringComparer.OrdinalIgnoreCase)
+            && ScopeCheck.IsSuppressed() != true)
         {
-            return;
-        }
-        var joined = databases.Select(each => each.Name).Append(enclosure?.Resource ?? "");
-        foreach (var resource in clientsResources.Keys.Except(joined, StringComparer.OrdinalIgnoreCase))
-        {
-            Warning.Once("a transaction has received a message, and has used only the client's WithinAsync at "
-                + $"{resource}, so a redelivery repeats its rows and sends; put that work inside of tx.WithinAsync");
+            throw new InvalidOperationException($"a transaction has received a message and has not joined {resource}, "
+                + "so a redelivery would repeat the rows and sends of the client's WithinAsync; give the handler a "
+                + "HandlerDatabase, or call tx.WithinAsync, or use a scope with TransactionScopeOption.Suppress if the "
+                + "work is meant to commit by itself");
         }
     }
 }

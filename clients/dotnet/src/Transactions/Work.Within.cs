@@ -48,7 +48,7 @@ internal sealed partial class Work
     public async Task<T> OnlyWithinAsync<T>(
         string resource, Func<string, Task> execute, Func<Task<T>> body, CancellationToken token)
     {
-        Receiving.Value?.TryAdd(resource, true);
+        CheckReceiverHasJoined(resource);
         using var anchor = server.Anchors.Set(resource, execute);
         T result;
         try

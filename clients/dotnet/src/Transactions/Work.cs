@@ -50,6 +50,9 @@ internal sealed partial class Work(
     /// <summary>The first call that went wrong. After it the transaction can only be rolled back.</summary>
     private (string Call, Exception Error)? fault;
 
+    /// <summary>The first refused send. As in MSMQ, <c>Messaging</c> goes on unless a database takes part.</summary>
+    private RefusedException? refusedSend;
+
     /// <summary>The server's refusal of a resource, which no message has caused.</summary>
     private RefusedException? refusedResource;
 
@@ -191,7 +194,7 @@ internal sealed partial class Work(
             // A group's own sends may have taken the room.
             sending.GiveUpAt(IsGroup ? Clock.Now : WaitsEnd);
             var send = sending.SendAsync(to, () => sending.OwnHead().Message(Wire.Send.Transaction, named), stop);
-            return await MayBeRefusedAsync("a send", send).ConfigureAwait(false);
+            return await NoteRefusalAsync(MayBeRefusedAsync("a send", send)).ConfigureAwait(false);
         }, token);
 
     public Task<Fields?> SendWithCommitAsync(List<OutgoingMessage> copies, CancellationToken token) =>
@@ -210,8 +213,9 @@ internal sealed partial class Work(
         {
             var (to, named) = await BeginAsync(remote, stop).ConfigureAwait(false);
             await FlushOrderedAsync().ConfigureAwait(false);
-            var request = await MayBeRefusedAsync(call, build(to)).ConfigureAwait(false);
-            return await MayBeRefusedAsync(call, to.AskAsync(ask, request.Message(transaction, named)))
+            var mayBeRefused = !IsGroup && ask != Ask.SendReply;
+            var request = await WatchAsync(call, build(to), mayBeRefused).ConfigureAwait(false);
+            return await WatchAsync(call, to.AskAsync(ask, request.Message(transaction, named)), mayBeRefused)
                 .ConfigureAwait(false);
         }, token);
 
@@ -293,6 +297,7 @@ internal sealed partial class Work(
         async Task StepsAsync(Ending steps)
         {
             FailIfCancelled();
+            FailIfSendWasRefused();
             if (enclosure is { IsClosed: false })
             {
                 Fail("the commit", new InvalidOperationException("WithinAsync has not returned yet; await it first"));
@@ -318,7 +323,6 @@ internal sealed partial class Work(
                 await steps.RollBackAsync(() => Judge(null)).ConfigureAwait(false);
                 throw RolledBack("rolled back");
             }
-            WarnIfUnjoined();
             steps.MayReportAhead = mayReportAhead;
             await (finishes ? steps.FinishAsync(dependent) : steps.CommitAsync(lastSends)).ConfigureAwait(false);
         }
@@ -376,9 +380,20 @@ internal sealed partial class Work(
     private void CheckUsable()
     {
         FailIfCancelled();
+        FailIfSendWasRefused();
         if (isOver || fault is not null)
         {
             throw isOver ? HasEnded() : RolledBack("the transaction can only be rolled back");
+        }
+    }
+
+    private void FailIfSendWasRefused()
+    {
+        // The database of a shared transaction may be in another process.
+        if (refusedSend is not null
+            && (!server.IsOfMessaging || databases.Count > 0 || enclosure is not null || isShared || IsDependent))
+        {
+            Fail("a send", refusedSend);
         }
     }
 
@@ -491,6 +506,7 @@ internal sealed partial class Work(
         {
             return new(cancelled.Blame, cancelled.Reason.Message);
         }
+        FailIfSendWasRefused();
         // A framework's later errors, such as a refused commit, only follow from the first one.
         var error = (enclosure is null ? given ?? fault?.Error : fault?.Error ?? given) ?? lastFailure;
         if ((Verdict.RequestedBy(given) ?? Verdict.RequestedBy(error)) is { } requested)
@@ -627,6 +643,19 @@ internal sealed partial class Work(
         finally
         {
             turns.Release();
+        }
+    }
+
+    private async Task<T> NoteRefusalAsync<T>(Task<T> send)
+    {
+        try
+        {
+            return await send.ConfigureAwait(false);
+        }
+        catch (RefusedException error)
+        {
+            refusedSend ??= error;
+            throw;
         }
     }
 

@@ -12,9 +12,6 @@ internal sealed record Handler(
 {
     public GroupSize? GroupSize { get; set; } = Options.CommitEvery > 1 ? new(Options, Group.TimeFactor) : null;
 
-    /// <summary>Whether a call has waited for a message after a send of <c>Handfast.Messaging</c> had joined.</summary>
-    public bool AwaitsOwnSends { get; set; }
-
     public TimeoutException TimedOut(Exception? cause = null) =>
         new($"the handler has not returned within its timeout of {Options.Timeout}", cause);
 }

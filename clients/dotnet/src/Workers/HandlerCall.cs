@@ -131,7 +131,7 @@ internal sealed class HandlerCall(
         try
         {
             cancellation.Token.ThrowIfCancellationRequested();
-            await new Messaging.HandlerEnlistment(worker.Client, handler, transaction)
+            await new Messaging.HandlerEnlistment(worker.Client, handler.Queue, transaction)
                 .RunAsync(step).ConfigureAwait(false);
         }
         catch (Exception error) when (error is OperationCanceledException or RolledBackException

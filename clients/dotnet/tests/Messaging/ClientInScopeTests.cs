@@ -7,13 +7,12 @@ namespace Handfast.Messaging.Tests;
 /// <summary>The calls of <see cref="HandfastClient"/> inside a scope, in which it takes no part.</summary>
 internal static class ClientInScopeTests
 {
-    private const MessageQueueTransactionType Automatic = MessageQueueTransactionType.Automatic;
     private const TransactionScopeAsyncFlowOption Flows = TransactionScopeAsyncFlowOption.Enabled;
 
     private static HandfastClient Client => TestServer.Shared.Client;
 
     [Test]
-    public static async Task AJoinedScopeRefusesAllThatWouldCommitByItself()
+    public static async Task AScopeRefusesAllThatWouldCommitByItself()
     {
         var (orders, message) = (NewQueue("a"), new OutgoingMessage("never"));
         var (name, producer) = (orders.Name(), await Client.OpenProducerAsync(orders.Name()));
@@ -34,9 +33,13 @@ internal static class ClientInScopeTests
             () => Task.FromResult(reader.Begin()),
             () => earlier.CommitAsync(),
         ];
+        using (var completed = new TransactionScope(Flows))
+        {
+            completed.Complete();
+            await Assert.ThrowsAsync<InvalidOperationException>(calls[0]);
+        }
         using (new TransactionScope(Flows))
         {
-            orders.Send("rolled back", Automatic);
             orders.Send("b", MessageQueueTransactionType.Single);
             // The second round is in a scope that has been rolled back.
             for (var round = 0; round < 2; round++)
@@ -51,28 +54,5 @@ internal static class ClientInScopeTests
             await Client.SendAsync(name, "<string>c</string>");
         }
         Assert.Equal("a b c", orders.Texts());
-    }
-
-    [Test]
-    public static void AnotherScopeWarnsOnceUntilItIsJoined()
-    {
-        var (orders, shipments) = (NewQueue("a", "b", "c"), NewQueue());
-        using (var scope = new TransactionScope(Flows))
-        {
-            Assert.Contains("takes no part in a TransactionScope", Traced(Consume));
-            scope.Complete();
-            Assert.Equal("", Traced(Consume));
-        }
-        using (new TransactionScope(Flows))
-        {
-            Assert.Throws<InvalidOperationException>(() => Wait(Client.RunAsync(tx =>
-            {
-                shipments.Send("never", Automatic);
-                return tx.ReceiveAsync(orders.Name());
-            })));
-        }
-        Assert.Equal(("c", ""), (orders.Texts(), shipments.Texts()));
-
-        void Consume() => Wait(Client.ReceiveAsync(orders.Name()));
     }
 }

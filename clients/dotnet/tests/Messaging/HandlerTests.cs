@@ -14,115 +14,115 @@ internal static class HandlerTests
     public static void AutomaticSendsJoinInTheirOrder()
     {
         var (shipments, log) = (NewQueue(), NewQueue());
-        Assert.Equal("", RollBackOnce(async tx =>
+        RollBackOnce(async tx =>
         {
-            shipments.Send("a", Automatic);
+            shipments.Send(new Message("a") { ResponseQueue = log }, Automatic);
             await tx.SendAsync(shipments.Name(), "<string>b</string>");
+            log.Send("single", Alone);
+            using (new TransactionScope(TransactionScopeOption.Suppress))
+            {
+                log.Send("suppressed", Automatic);
+            }
             await Task.Run(() => shipments.Send("c", Automatic));
-            log.Send("tried", Alone);
-        }));
-        Assert.Equal(("a b c", "tried tried"), (shipments.Texts(), log.Texts()));
+        });
+        Assert.Equal(("a b c", "single suppressed single suppressed"), (shipments.Texts(), log.Texts()));
     }
 
     [Test]
     public static void AMessageThatIsPassedOnIsNeitherLostNorRepeated()
     {
-        foreach (var (type, isExclusive) in new[] { (Automatic, false), (Automatic, true), (Alone, false) })
+        var (parked, shipments) = (NewQueue("a", "b"), NewQueue());
+        RollBackOnce(() => Fails(MessageQueueErrorCode.IOTimeout, () =>
         {
-            using var parked = NewQueue("a", "b");
-            (parked.DenySharedReceive, var shipments) = (isExclusive, NewQueue());
-            var warnings = RollBackOnce(() => Fails(MessageQueueErrorCode.IOTimeout, () =>
+            while (true)
             {
-                while (true)
-                {
-                    shipments.Send(parked.Receive(Short, type), Automatic);
-                }
-            }));
-            Assert.Equal(("", "a b"), (parked.Texts(), shipments.Texts()));
-            Assert.Equal(isExclusive || type == Alone, warnings != "");
-        }
-    }
-
-    [Test]
-    public static void AScopeStaysIndependentAndWarnsUnlessItSuppresses()
-    {
-        foreach (var option in Enum.GetValues<TransactionScopeOption>())
-        {
-            foreach (var flow in Enum.GetValues<TransactionScopeAsyncFlowOption>())
-            {
-                var shipments = NewQueue();
-                var warnings = RollBackOnce(() =>
-                {
-                    using (var scope = new TransactionScope(option, flow))
-                    {
-                        shipments.Send("inside", Automatic);
-                        scope.Complete();
-                    }
-                    shipments.Send("behind", Automatic);
-                });
-                Assert.Equal("inside inside behind", shipments.Texts());
-                Assert.Equal(option != TransactionScopeOption.Suppress, warnings.Contains("TransactionScope"));
+                shipments.Send(parked.Receive(Short, Automatic), Automatic);
             }
-        }
+        }));
+        Assert.Equal(("", "a b"), (parked.Texts(), shipments.Texts()));
     }
 
     [Test]
     public static void ARequestGetsItsReply()
     {
-        foreach (var (type, namesQueue, shipped, warning) in new[]
+        foreach (var type in Enum.GetValues<MessageQueueTransactionType>())
         {
-            (Automatic, true, "2", "with a ResponseQueue"),
-            (Automatic, false, "1 2", "is called again"),
-            (Alone, true, "2", ""),
-        })
-        {
-            var (requests, replies, shipments, log) = (NewQueue(), NewQueue(), NewQueue(), NewQueue());
+            var (requests, replies, shipments) = (NewQueue(), NewQueue(), NewQueue());
             var responder = OnThread(() =>
             {
                 replies.Send(new Message("1") { CorrelationId = requests.Receive(Long).Id });
                 replies.Send(new Message("2") { CorrelationId = requests.Receive(Long).Id });
                 return true;
             });
-            Assert.Contains(warning, RollBackOnce(() =>
+            RollBackOnce(() =>
             {
-                log.Send("asking", Alone);
-                var request = new Message("price") { ResponseQueue = namesQueue ? replies : null };
-                requests.Send(request, type);
-                shipments.Send(replies.ReceiveByCorrelationId(request.Id, Long, Automatic).Body!, Automatic);
-            }));
+                var request = new Message("price") { ResponseQueue = replies };
+                requests.Send(request, Alone);
+                shipments.Send(replies.ReceiveByCorrelationId(request.Id, Long, type).Body!, Automatic);
+            });
             Wait(responder);
-            Assert.Equal((shipped, "", ""), (shipments.Texts(), requests.Texts(), replies.Texts()));
+            Assert.Equal(("2", "", ""), (shipments.Texts(), requests.Texts(), replies.Texts()));
         }
     }
 
     [Test]
-    public static void ASendToAnotherServerGoesThereAndWarns()
+    public static void ACallThatWouldCommitByItselfFailsTheHandlerEvenIfItIsCaught()
     {
+        var (parked, shipments, log) = (NewQueue("a"), NewQueue(), NewQueue());
+        using var exclusive = new MessageQueue(parked.Path, sharedModeDenyReceive: true);
+        Refused("remove the scope", () =>
+        {
+            using var scope = new TransactionScope();
+            shipments.Send("never", Automatic);
+        });
+        Refused("no reply", () =>
+        {
+            shipments.Send(new Message("never") { ResponseQueue = parked }, Automatic);
+            parked.Receive(Long, Automatic);
+        });
+        Refused("ResponseQueue", () =>
+        {
+            log.Send("asking", Alone);
+            parked.Receive(Long, Automatic);
+        });
+        Refused("would lose", () => parked.Receive(Long));
+        Refused("DenySharedReceive", () => exclusive.Receive(Long, Automatic));
+        exclusive.Close();
+        Assert.Equal(("a", ""), (parked.Texts(), shipments.Texts()));
         using var other = new TestServer();
         Use(other);
-        var shipments = Create(@".\private$\shipments");
-        Assert.Contains("server or key", RollBackOnce(() => shipments.Send("a", Automatic)));
-        Assert.Equal("a a", shipments.Texts());
+        Refused("server or key", () => shipments.Send("never", Automatic));
     }
 
     [Test]
-    public static void ATaskThatOutlivesItsHandlerStillSends()
+    public static void ATaskThatOutlivesItsHandlerCannotJoin()
     {
         var (shipments, context) = (NewQueue(), (ExecutionContext?)null);
         RollBackOnce(() => context = ExecutionContext.Capture());
-        var warnings = Traced(() => ExecutionContext.Run(context!, _ => shipments.Send("a", Automatic), null));
-        Assert.Contains("has ended", warnings);
+        Assert.Contains("has ended", Assert.Throws<InvalidOperationException>(() => Send(Automatic)).Message);
+        Send(Alone);
         Assert.Equal("a", shipments.Texts());
+
+        void Send(MessageQueueTransactionType type) =>
+            ExecutionContext.Run(context!, _ => shipments.Send("a", type), null);
     }
 
-    private static string RollBackOnce(Action handler) => RollBackOnce(_ => Task.Run(handler));
+    private static void Refused(string remedy, Action call)
+    {
+        var errors = new List<Exception>();
+        Handle((_, order) => Task.Run(() =>
+            errors.Add(order.Abandoned == 0 ? Assert.Throws<InvalidOperationException>(call) : new IOException())));
+        Assert.True(errors is [InvalidOperationException, IOException]);
+        Assert.Contains(remedy, errors[0].Message);
+    }
 
-    /// <summary>Handles one message, whose first complete call is rolled back. Returns the warnings.</summary>
-    private static string RollBackOnce(Func<HandfastTransaction, Task> handler) => Traced(() =>
+    private static void RollBackOnce(Action handler) => RollBackOnce(_ => Task.Run(handler));
+
+    /// <summary>Handles one message, whose first complete call is rolled back.</summary>
+    private static void RollBackOnce(Func<HandfastTransaction, Task> handler)
     {
         var calls = 0;
-        var worker = WorkerTests.QuietWorker();
-        Wait(HandfastClient.WithResultAsync(worker.Handle(TestServer.Shared.NewQueue("a"), async (tx, order, _) =>
+        Handle(async (tx, order) =>
         {
             Assert.Equal(calls, order.Abandoned);
             await handler(tx);
@@ -130,7 +130,11 @@ internal static class HandlerTests
             {
                 throw new IOException("the printer is busy");
             }
-        }).RunUntilEmptyAsync()));
+        });
         Assert.Equal(2, calls);
-    });
+    }
+
+    private static void Handle(Func<HandfastTransaction, ReceivedMessage, Task> handler) =>
+        Wait(HandfastClient.WithResultAsync(WorkerTests.QuietWorker()
+            .Handle(TestServer.Shared.NewQueue("a"), (tx, order, _) => handler(tx, order)).RunUntilEmptyAsync()));
 }

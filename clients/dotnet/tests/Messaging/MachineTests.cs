@@ -49,21 +49,20 @@ internal static class MachineTests
     private static void WithoutAnEntry(TestServer plant)
     {
         plant.Run("remote", "add", "rome");
-        plant.Run("remote", "add", "oslo");
-        var (rome, oslo) = (Open(@"rome\private$\orders"), Open(@"oslo\private$\orders"));
+        Create(@"plant\private$\own", "c").Peek();
+        Open(@"works\private$\own").Purge();
+        var rome = Open(@"rome\private$\orders");
         rome.Send("a");
-        oslo.Send("b");
-        Assert.Equal("", Traced(() =>
+        Action[] calls = [() => rome.Peek(), () => rome.Receive(), rome.Purge, () => MessageQueue.Delete(rome.Path)];
+        foreach (var call in calls)
         {
-            Create(@"plant\private$\own", "c").Peek();
-            Open(@"works\private$\own").Purge();
-            new MessageQueue(rome.Path, QueueAccessMode.PeekAndAdmin).Peek();
-        }));
-        Assert.Contains("Machines[\"rome\"] = ", Traced(() => Assert.Equal("a", rome.Peek().Body)));
-        Assert.Contains("Machines[\"rome\"] = ", Assert.Throws<MessageQueueException>(() => rome.Receive()).Message);
-        Assert.Equal("", Traced(rome.Purge));
-        Assert.Contains("Machines[\"oslo\"] = ", Traced(oslo.Purge));
-        Assert.Equal((0, 0), (rome.GetCount(), oslo.GetCount()));
+            Assert.Contains("Machines[\"rome\"] = ", Fails(MessageQueueErrorCode.UnsupportedOperation, call).Message);
+        }
+        Fails(MessageQueueErrorCode.InsufficientProperties, () => rome.Send(new Message("b") { UseTracing = true }));
+        var outgoing = new MessageQueue(rome.Path, QueueAccessMode.ReceiveAndAdmin) { Formatter = Strings() };
+        Assert.Equal("a", outgoing.Texts());
+        outgoing.Purge();
+        Assert.Equal(0, rome.GetCount());
     }
 
     private static void ReadAndAdminister(TestServer plant, TestServer berlin)
@@ -76,7 +75,7 @@ internal static class MachineTests
         Assert.Equal("Stock", Wait(berlin.Client.GetQueueAsync("stock")).Settings["label"]);
         Assert.Equal(Path, MessageQueue.GetPrivateQueuesByMachine("berlin").Single().Path);
         Assert.Equal(Wait(berlin.Client.GetManagerIdAsync()), MessageQueue.GetMachineId("berlin"));
-        Assert.Equal("", Traced(() => Assert.Equal("a b c", stock.Texts())));
+        Assert.Equal("a b c", stock.Texts());
         Assert.Equal(Path, stock.EndReceive(stock.BeginReceive()).DestinationQueue.Path);
         Assert.Equal("a", Open(Path + ";JOURNAL").Texts());
         var poison = Create(Path + ";poison");

@@ -80,16 +80,18 @@ internal static class MessageTests
     }
 
     [Test]
-    public static void AMessageIsSentOnAlthoughItsAdministrationQueueIsGone()
+    public static void AMessageWhoseAdministrationQueueIsGoneIsSentOnOnlyWithoutAcknowledgments()
     {
         var (queue, acks, errors) = (NewQueue(), NewQueue(), NewQueue());
         var sent = new Message("a") { AcknowledgeType = AcknowledgeTypes.NegativeReceive, AdministrationQueue = acks };
         queue.Send(sent);
         MessageQueue.Delete(acks.Path);
-        Fails(QueueNotFound, () => queue.Send(sent));
         using var transaction = new MessageQueueTransaction();
         transaction.Begin();
-        errors.Send(queue.Receive(transaction), transaction);
+        var received = queue.Receive(transaction);
+        Fails(QueueNotFound, () => errors.Send(received, transaction));
+        received.AcknowledgeType = AcknowledgeTypes.None;
+        errors.Send(received, transaction);
         transaction.Commit();
         var moved = errors.Receive();
         Assert.Equal((AcknowledgeTypes.None, acks.Name()), (moved.AcknowledgeType, moved.AdministrationQueue?.Name()));

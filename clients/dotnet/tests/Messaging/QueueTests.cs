@@ -160,7 +160,8 @@ internal static class QueueTests
         var listed = MessageQueue.GetPrivateQueuesByMachine(".").Single(each => each.Name() == "listed");
         Assert.Equal((@"FormatName:DIRECT=OS:plant\private$\listed", "plant"), (listed.Path, listed.MachineName));
         MessageQueue.Delete(listed.Path);
-        Assert.Equal(request.Id, new MessageQueue(orders.Path + ";JOURNAL").Peek(Long).Id);
+        Assert.Equal(
+            request.Id, new MessageQueue(orders.Path + ";JOURNAL", QueueAccessMode.PeekAndAdmin).Peek(Long).Id);
         Assert.Equal(@"private$\answers", MessageQueue.GetPrivateQueuesByMachine("plant").Single().QueueName);
         Fails(UnsupportedOperation, () => MessageQueue.GetPrivateQueuesByMachine("berlin"));
 

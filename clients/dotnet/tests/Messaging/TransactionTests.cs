@@ -84,6 +84,35 @@ internal static class TransactionTests
     }
 
     [Test]
+    public static void ARefusedSendRollsBackOnlyIfADatabaseTakesPart()
+    {
+        var (orders, ledger) = (NewQueue("a"), TestDatabase.Sqlite());
+        using var connection = ledger.Open();
+        foreach (var joinsFirst in (bool[])[true, false])
+        {
+            var scope = new TransactionScope();
+            Action[] steps = [() => Insert(Ambient.Join(ledger.Name, connection), "never"), ReceiveAndSend];
+            steps[joinsFirst ? 0 : 1]();
+            steps[joinsFirst ? 1 : 0]();
+            scope.Complete();
+            Assert.Throws<TransactionAbortedException>(scope.Dispose);
+        }
+        using (var scope = new TransactionScope())
+        {
+            ReceiveAndSend();
+            orders.Send("b", Automatic);
+            scope.Complete();
+        }
+        Assert.Equal(("b", ""), (orders.Texts(), Rows(ledger)));
+
+        void ReceiveAndSend()
+        {
+            var order = orders.Receive(Long, Automatic);
+            Fails(QueueNotFound, () => new MessageQueue("missing").Send(order, Automatic));
+        }
+    }
+
+    [Test]
     public static void PollingAnEmptyQueueBeginsNoTransaction()
     {
         var orders = NewQueue();

@@ -14,8 +14,8 @@ internal sealed class Reader : IDisposable
     /// <summary>The queue's name at its machine.</summary>
     private readonly string queue;
 
-    /// <summary>What the program has to set if this is an outgoing queue. The first use warns.</summary>
-    private readonly Lazy<string?> remedy;
+    /// <summary>Throws if this is an outgoing queue that the program has not asked for.</summary>
+    private readonly Lazy<bool> isMeant;
     private readonly Browser browser;
     private readonly Exclusivity? exclusivity;
     private int calls;
@@ -25,8 +25,8 @@ internal sealed class Reader : IDisposable
     public Reader(MessageQueue owner, Machine machine, string name, bool isExclusive)
     {
         (this.owner, this.machine, queue) = (owner, machine, machine.ToServer(name));
-        remedy = new(
-            () => owner.IsAdmin ? null : OutgoingQueues.Warn(machine, name), LazyThreadSafetyMode.PublicationOnly);
+        isMeant = new(
+            () => owner.IsAdmin || OutgoingQueues.CheckIsNone(machine, name), LazyThreadSafetyMode.PublicationOnly);
         browser = new(machine.Client, queue, closing.Token);
         exclusivity = isExclusive ? new(machine.Client, queue) : null;
     }
@@ -82,16 +82,16 @@ internal sealed class Reader : IDisposable
     public Message[] PeekAll() => Call(() => browser.All(withoutBodies: false).Select(Wrap).ToArray());
 
     public Message? Peek(Deadline deadline) =>
-        Await(deadline, until => browser.Head(until) is { } head ? Wrap(head) : null);
+        Call(() => browser.Head(deadline) is { } head ? Wrap(head) : null);
 
-    public Message? Peek(Deadline deadline, Cursor cursor, PeekAction action) => Await(deadline, until =>
+    public Message? Peek(Deadline deadline, Cursor cursor, PeekAction action) => Call(() =>
     {
         if (action == PeekAction.Current && cursor is { IsAtMessage: true, Position: { } position })
         {
             return Wrap(browser.At(position) ?? throw AlreadyReceived());
         }
         cursor.MoveBehind();
-        if (browser.Next(cursor.Position, until) is not { } message)
+        if (browser.Next(cursor.Position, deadline) is not { } message)
         {
             return null;
         }
@@ -99,21 +99,21 @@ internal sealed class Reader : IDisposable
         return Wrap(message);
     });
 
-    public Message? Peek(Search search, Deadline deadline) => Await(deadline, until => search.Matches(browser, until)
+    public Message? Peek(Search search, Deadline deadline) => Call(() => search.Matches(browser, deadline)
         .Select(match => browser.At(Browser.LookupIdOf(match)))
         .OfType<ReceivedMessage>()
         .Select(Wrap)
         .FirstOrDefault());
 
     /// <summary>Without <paramref name="work"/>, the receive is a transaction of its own.</summary>
-    public Message? Receive(Deadline deadline, Cursor? cursor, SharedTransaction? work) => Await(deadline, until =>
+    public Message? Receive(Deadline deadline, Cursor? cursor, SharedTransaction? work) => Call(() =>
         cursor is null
-            ? Take(work, until, transaction => ReceiveAsync(transaction, until))
-            : TakeAtCursor(Cursor.Checked(cursor, PeekAction.Current), until, work));
+            ? Take(work, deadline, transaction => ReceiveAsync(transaction, deadline))
+            : TakeAtCursor(Cursor.Checked(cursor, PeekAction.Current), deadline, work));
 
-    public Message? Receive(Search search, Deadline deadline, SharedTransaction? work) => Await(deadline, until =>
-        search.Matches(browser, until)
-            .Select(match => TakeAt(Browser.LookupIdOf(match), until, work))
+    public Message? Receive(Search search, Deadline deadline, SharedTransaction? work) => Call(() =>
+        search.Matches(browser, deadline)
+            .Select(match => TakeAt(Browser.LookupIdOf(match), deadline, work))
             .FirstOrDefault(message => message is not null));
 
     /// <summary>Returns false if the queue has no such message that is free.</summary>
@@ -152,41 +152,13 @@ internal sealed class Reader : IDisposable
         try
         {
             var message = read(deadline.Within(0));
-            if (message is not null || deadline.HasPassed)
-            {
-                return () => message;
-            }
-            HandlerWithUncommittedSends()?.NoteEmptyRead(willWait: true);
-            return null;
+            return message is not null || deadline.HasPassed ? () => message : null;
         }
         catch (Exception error)
         {
             return () => Task.FromException<Message>(error).GetAwaiter().GetResult();
         }
     }
-
-    private HandlerEnlistment? HandlerWithUncommittedSends() =>
-        HandlerEnlistment.Current is { } handler && handler.MayAwaitOwnSend(machine.FromServer(queue)) ? handler : null;
-
-    /// <summary>Runs a read that may wait.</summary>
-    private Message? Await(Deadline deadline, Func<Deadline, Message?> read) => Call(() =>
-    {
-        var handler = HandlerWithUncommittedSends();
-        if (handler is not null && !deadline.HasPassed)
-        {
-            if (read(deadline.Within(0)) is { } present)
-            {
-                return present;
-            }
-            handler.NoteEmptyRead(willWait: true);
-        }
-        var message = read(deadline);
-        if (message is null)
-        {
-            handler?.NoteEmptyRead(willWait: false);
-        }
-        return message;
-    });
 
     /// <summary>With <paramref name="hasTarget"/>, a queue that is not found is the target of a move.</summary>
     private T Call<T>(Func<T> read, bool hasTarget = false)
@@ -195,10 +167,10 @@ internal sealed class Reader : IDisposable
         {
             calls += closing.IsCancellationRequested ? throw Errors.Closed() : 1;
         }
-        string? advice = null;
         try
         {
-            advice = remedy.Value;
+            _ = isMeant.Value;
+            HandlerEnlistment.Current?.CheckRead(machine.FromServer(queue));
             SharedTransaction.SettleLastReceiver(machine.FromServer(queue));
             exclusivity?.Acquire();
             var result = read();
@@ -212,10 +184,6 @@ internal sealed class Reader : IDisposable
             {
                 throw new MessageQueueException(
                     MessageQueueErrorCode.QueueDeleted, error.Message, error.InnerException);
-            }
-            if (advice is not null && error.InnerException is RefusedException refused)
-            {
-                throw new MessageQueueException(error.MessageQueueErrorCode, $"{error.Message}; {advice}", refused);
             }
             throw;
         }
@@ -285,10 +253,10 @@ internal sealed class Reader : IDisposable
         Func<HandfastTransaction, Task<ReceivedMessage?>> receive,
         bool isMove = false)
     {
-        var (handler, name) = (HandlerEnlistment.Current, machine.FromServer(queue));
+        var name = machine.FromServer(queue);
         if (given is { IsOfHandler: true })
         {
-            given = handler!.ForReceive(given, machine, name, exclusivity is not null);
+            given = HandlerEnlistment.Current!.ForReceive(given, machine, name, exclusivity is not null);
         }
         var work = given ?? new SharedTransaction(machine);
         try
@@ -298,7 +266,6 @@ internal sealed class Reader : IDisposable
                 return null;
             }
             work.NoteReceive(name);
-            handler?.NoteReceive(name, work.IsOfHandler);
             // A move needs no key for an encrypted body.
             var message = isMove ? Wrap(received) : Load(received, work);
             if (given is null)

@@ -82,6 +82,7 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
         {
             return null;
         }
+        HandlerEnlistment.Current?.CheckScope();
         // A scope disposes of its own object, and an inner scope does so before the transaction ends.
         var scope = Open.GetOrAdd(current.TransactionInformation.LocalIdentifier, id => new(current.Clone(), id));
         scope.EnlistOnce();
@@ -455,8 +456,6 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
                 {
                     transaction.EnlistVolatile(this, EnlistmentOptions.EnlistDuringPrepareRequired);
                     isEnlisted = true;
-                    ScopeCheck.NoteJoined(transaction);
-                    HandlerEnlistment.Current?.WarnOfScope();
                 }
             }
             catch (TransactionException error)

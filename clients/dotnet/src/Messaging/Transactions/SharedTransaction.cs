@@ -46,6 +46,16 @@ internal sealed class SharedTransaction(Machine usual, Action? settle = null)
             ? ScopeEnlistment.Current()?.Work ?? HandlerEnlistment.Current?.Join()
             : null;
 
+    /// <inheritdoc cref="Of(MessageQueueTransaction)"/>
+    public static SharedTransaction? OfReceive(MessageQueueTransactionType transactionType)
+    {
+        if (transactionType == MessageQueueTransactionType.None)
+        {
+            HandlerEnlistment.Current?.CheckUntypedReceive();
+        }
+        return Of(transactionType);
+    }
+
     /// <summary>Keeps a lone reader from passing the messages that its last scope has yet to return.</summary>
     public static void SettleLastReceiver(string queue)
     {
