@@ -76,11 +76,12 @@ msmq_guide() (
     with_sqlite 'handfast queue purge orders --discard; dotnet run | grep "order 17"; handfast receive shipments'
 )
 
-# with_postgres VARIABLE COMMAND...: runs it beside a new PostgreSQL, whose URL is in this environment variable.
+# with_postgres COMMAND...: runs it beside a new PostgreSQL, for the tests with and without ODBC.
 with_postgres() {
     PYTHONPATH=../conformance python3 -c 'import os, subprocess, sys, private_servers
 with private_servers.postgres() as url:
-    sys.exit(subprocess.call(sys.argv[2:], env={**os.environ, sys.argv[1]: url}))' "$@"
+    os.environ.update(HANDFAST_TEST_ODBC=url, HANDFAST_TEST_POSTGRES=url)
+    sys.exit(subprocess.call(sys.argv[1:]))' "$@"
 }
 
 # The cases that start MariaDB or further servers are the most expensive ones, and run only at night.
@@ -91,9 +92,7 @@ cases="$cases and not new_authority"
 start_conformance --driver "$tests driver" -k "$cases"
 # The arguments are the words of the command.
 # shellcheck disable=SC2086
-with_postgres HANDFAST_TEST_ODBC $tests test
-# shellcheck disable=SC2086
-with_postgres HANDFAST_TEST_POSTGRES $tests test EnlistTests WorkerDatabaseTests ABadRow
+with_postgres $tests test
 compare_guide
 (cd samples/web && DATABASE_URL=sqlite:$scratch/web.db dotnet ../../artifacts/bin/Shop/release/Shop.dll test)
 finish_conformance
@@ -101,6 +100,8 @@ conformance --worker "dotnet=$tests worker"
 crash_test "$tests messaging-crash-worker" artifacts/messaging-crash-worker
 
 if [ -n "${HANDFAST_NIGHTLY:-}" ]; then
+    # Without PostgreSQL, these use SQLite.
+    $tests test WorkerDatabaseTests
     dotnet pack src --no-build --verbosity quiet --output "$scratch/packages"
     guide
     msmq_guide
@@ -125,7 +126,7 @@ if [ -n "${HANDFAST_NIGHTLY:-}" ]; then
     PYTHONPATH=../conformance python3 -c 'import os, subprocess, sys, private_servers
 with private_servers.postgres() as url, private_servers.mariadb() as port:
     os.environ.update(HANDFAST_TEST_POSTGRES=url, HANDFAST_TEST_MARIADB=f"mysql://app@127.0.0.1:{port}/shop")
-    sys.exit(subprocess.call(sys.argv[1:]))' $tests test Swallowed IsolationLevel DatabaseTests EnlistTests GroupTests
+    sys.exit(subprocess.call(sys.argv[1:]))' $tests test IsolationLevel DatabaseTests EnlistTests GroupTests
     crash_test "$tests crash-worker" artifacts/crash-worker
     crash_test "$tests enlisting-crash-worker" artifacts/enlisting-crash-worker
     for mode in join within; do

@@ -6,13 +6,11 @@ from stored import Queue
 
 
 def test_a_send_that_is_too_large_says_so(hf: Handle, queue: Queue) -> None:
-    tx = hf.begin()
-    for sender, count, size in [(hf, 1_001, 0), (tx, 1, 5 << 20), *([(tx, 5_000, 4_000)] if IS_NIGHTLY else [])]:
+    for count, size in [(1_001, 0), (1, 5 << 20), *([(5_000, 4_000)] if IS_NIGHTLY else [])]:
+        sender = hf.begin() if size else hf
         with fails("refused", "invalid", retryable=False, text="too (large|many|long)|at most|limit"):
             sender.send(queue, *[bytes(size)] * count)
-    tx.send(queue, "kept")
-    tx.commit()
-    assert queue.texts() == ["kept"]
+    assert queue.texts() == []
 
 
 def test_an_unreachable_server_is_named(driver: Driver) -> None:

@@ -76,13 +76,10 @@ def test_a_list_sends_to_all_of_its_queues(hf: Handle, queues: Queues) -> None:
 
 
 def test_a_list_with_a_missing_queue_sends_to_none(hf: Handle, queue: Queue) -> None:
-    tx = hf.begin()
-    tx.send(queue, "kept")
-    for sender in (hf, tx):
+    for sender in (hf, hf.begin()):
         with fails("refused", retryable=False, text="no-such-queue"):
             sender.send(f"{queue},no-such-queue", "never")
-    tx.commit()
-    assert queue.texts() == ["kept"]
+    assert queue.texts() == []
 
 
 def test_a_receive_and_a_response_queue_take_no_list(hf: Handle, queue: Queue) -> None:

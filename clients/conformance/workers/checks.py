@@ -179,12 +179,12 @@ def empties_queues(job: Job) -> None:
 def allows_five_outages(job: Job) -> None:
     """Only the fifth outage in a row ends the worker, and none counts against a message."""
     for _ in range(4):
-        job.call().end("sql call refuse('40P01')")
+        job.call().end("sql call refuse('53300')")
     call = job.call()
     job.put("second")
     call.end("return")
     for _ in range(5):
-        job.call("second").end("sql call refuse('40P01')")
+        job.call("second").end("sql call refuse('53300')")
     assert job.program.exit_code() != 0
     assert job.queue.counts() == [(0, 0)]
 

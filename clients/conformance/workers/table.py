@@ -54,6 +54,9 @@ UNDONE = "sql savepoint step", f"try-sql {NO_COLUMN}", "sql rollback to savepoin
 
 # .NET runs with psqlODBC, MariaDB's ODBC driver and Mono.Data.Sqlite, because the checks have no NuGet feed.
 DOTNET_CAUGHT = Differs("ADO.NET shows an error only to the statement's caller", abandoned)
+DOTNET_WRITES_ON = Differs(
+    "ADO.NET cannot refuse the statements that follow a refused commit", modes=("join",), databases=("postgres",)
+)
 UNSEEN = Differs("the worker does not see the statements of its handler, only the error that it returns", abandoned)
 RUST_CAUGHT = UNSEEN._replace(modes=("within",))
 OWN_DRIVERS = Differs("the client's own drivers connect as the server's user", modes=("join",))
@@ -197,11 +200,12 @@ CARELESS = [
     Row("careless frozen",        careless.freezes(is_in_statement=False), FROZEN),
     Row("careless frozen query",  careless.freezes(is_in_statement=True), FROZEN._replace(databases=FROZEN_IN_QUERY)),
     Row("careless timeout",       careless.writes_after_timeout, ALL._replace(timeout=3),
+        dotnet=Differs("SQLite has no session to end, and no guard there", modes=("within",), databases=("sqlite",)),
         rust=DROPPED),
     Row("careless conflicts",     careless.outlasts_conflicts, MARIADB._replace(own="process", until_empty=True),
         spring="a container runs as long as its application"),
-    Row("careless COMMIT",        careless.commits("try-sql commit"), ALL),
-    Row("careless commit method", careless.commits("try-db-commit"), ALL,
+    Row("careless COMMIT",        careless.commits("try-sql commit"), ALL, dotnet=DOTNET_WRITES_ON),
+    Row("careless commit method", careless.commits("try-db-commit"), ALL, dotnet=DOTNET_WRITES_ON,
         rust="a handler only borrows its connection", go="database/sql runs no statement after Commit"),
     Row("careless deadlock",      careless.catches_deadlock("return"), MARIADB),
     Row("careless deadlock and error", careless.catches_deadlock("fail no such customer"), MARIADB),

@@ -61,12 +61,10 @@ public sealed partial class HandfastTransaction : QueueOperations, IDisposable
             Check.NotNull(resource, nameof(resource)),
             Check.NotNull(connection, nameof(connection)),
             null,
-            isGuarded: false,
             cancellationToken);
 
     /// <summary>
-    /// The same with an isolation level: read committed, repeatable read or serializable. PostgreSQL then also refuses
-    /// a commit by the program. SQLite is always serializable.
+    /// The same with an isolation level: read committed, repeatable read or serializable. SQLite has only the last.
     /// </summary>
     public Task<DbTransaction> JoinAsync(
         string resource,
@@ -77,7 +75,6 @@ public sealed partial class HandfastTransaction : QueueOperations, IDisposable
             Check.NotNull(resource, nameof(resource)),
             Check.NotNull(connection, nameof(connection)),
             Check.Isolation(isolation),
-            isGuarded: true,
             cancellationToken);
 
     /// <summary>

@@ -5,8 +5,8 @@ namespace Handfast;
 /// turns.
 /// </summary>
 /// <remarks>
-/// After a failed receive, send or reply, or a call whose response was lost, the transaction can only be rolled back.
-/// Any other refusal leaves it usable.
+/// After a failed call, the transaction can only be rolled back. A refusal leaves it usable only for
+/// <see cref="ReceiveAtAsync"/> and <see cref="CancelScheduledAsync"/>.
 /// </remarks>
 public class QueueOperations : MessageSender
 {

@@ -55,8 +55,7 @@ internal sealed class Benchmark(string way, int workers, int batch, int commitEv
         try
         {
             var shipped = await (way == "tables" ? RunTablesAsync(own) : RunWorkerAsync());
-            var rows = await new Sql(own).ValueAsync("select (select count(*) from booking) || ' ' || sum(amount) "
-                + "from balance");
+            var rows = new Sql(own).Value("select (select count(*) from booking) || ' ' || sum(amount) from balance");
             Assert.Equal($"{Orders} {Orders} {Orders}", $"{shipped} {rows}");
         }
         finally
@@ -90,7 +89,7 @@ internal sealed class Benchmark(string way, int workers, int batch, int commitEv
             {
             }
         })));
-        return await new Sql(own).ExecuteAsync("delete from shipments");
+        return long.Parse(new Sql(own).Value("select count(*) from shipments")!, CultureInfo.InvariantCulture);
     }
 
     /// <summary>Returns false if no order is left.</summary>

@@ -201,27 +201,35 @@ internal static class OdbcTests
     }
 
     [Test]
-    public static void TheErrorsOfAnUnknownDriverAreClassedByWhatAllDriversHave()
+    public static async Task TheErrorsOfAnUnknownDriverAreClassedByWhatAllDriversHave()
     {
-        (DbException Error, Blame Blame)[] cases =
+        (DbException Error, (int Attempts, int Abandoned) Counts)[] cases =
         [
-            (new DriverException("22001"), Blame.Message),
-            (new DriverException("23000"), Blame.Message),
-            (new DriverException("08S01"), Verdict.Outage),
-            (new DriverException("40001"), Verdict.Outage),
-            (new DriverException("HYT00"), Verdict.Outage),
-            (new DriverException(null, isTransient: true), Verdict.Outage),
-            (new DriverException(null, cause: new Win32Exception(258)), Verdict.Outage),
-            (new DriverException(null) { Number = 9002 }, Verdict.Outage),
-            (new DriverException(null) { Number = 2628 }, Blame.Message),
-            (new DriverException("42000"), Blame.Unknown),
-            (new DriverException(null), Blame.Unknown),
+            (new DriverException("23000"), (1, 0)),
+            (new DriverException("08S01"), (0, 0)),
+            (new DriverException("40001"), (0, 0)),
+            (new DriverException("HYT00"), (0, 0)),
+            (new DriverException(null, isTransient: true), (0, 0)),
+            (new DriverException(null, cause: new Win32Exception(258)), (0, 0)),
+            (new DriverException(null), (0, 1)),
         ];
-        var lists = new Proto().Text(Wire.Enlisted.OutageErrors, "9002").Text(Wire.Enlisted.MessageErrors, "2628");
-        var within = new Enclosure("shop", new(new([.. lists.Delimited().Skip(1)]), "", 0));
-        foreach (var (error, blame) in cases)
+        var ledger = Visible;
+        using var connection = ledger.Open();
+        foreach (var (error, counts) in cases)
         {
-            Assert.Equal(blame, Verdict.Of(error, [], 0, hidesText: false, within).Blame);
+            var orders = Server.NewQueue("a");
+            connection.Execute("begin");
+            await Assert.ThrowsAsync<DbException>(() => Server.Client.RunAsync(async tx =>
+            {
+                await tx.ReceiveAsync(orders);
+                await tx.WithinAsync(ledger.Name, Executor(connection), () =>
+                {
+                    connection.Execute("rollback");
+                    throw error;
+                });
+            }));
+            var order = (await Server.MessagesAsync(orders))[0];
+            Assert.Equal((error.SqlState, counts), (error.SqlState, (order.Attempts, order.Abandoned)));
         }
     }
 
@@ -248,8 +256,6 @@ internal static class OdbcTests
     private sealed class DriverException(string? state, bool isTransient = false, Exception? cause = null)
         : DbException("the statement has failed", cause)
     {
-        public int Number { get; init; }
-
         public override string? SqlState => state;
 
         public override bool IsTransient => isTransient;

@@ -46,21 +46,6 @@ internal static class ParsingTests
     }
 
     [Test]
-    public static void TheCoordinatorsUserIsFoundInTheAddress()
-    {
-        string[] addresses =
-            ["postgres://a%20b@h/d", "postgres://a@h/d?user=c", "postgres://o%27n@h:1,i:2/d", "postgres://h/d"];
-        Assert.Equal(["a b", "c", "o'n", null], addresses.Select(PostgresBranch.UserOf));
-    }
-
-    [Test]
-    public static void TheFixedReleasesOfSqliteAreKnown()
-    {
-        string[] versions = ["3.40.1", "3.44.6", "3.45.0", "3.50.7", "3.51.2", "3.51.3"];
-        Assert.Equal(["3.40.1", "3.45.0", "3.51.2"], versions.Where(each => SqliteBranch.HasWalResetBug(new(each))));
-    }
-
-    [Test]
     public static void ALongReasonIsCutBetweenCharacters() =>
         Assert.Equal(new string('€', 682), Location.Shortened(new string('€', 1_000)));
 }

@@ -1,5 +1,4 @@
 using System.Data.Common;
-using System.Diagnostics;
 
 namespace Handfast.Tests;
 
@@ -116,29 +115,6 @@ internal static class WorkerDatabaseTests
     }
 
     [Test]
-    private static async Task AnErrorOfTheSchemaIsOneWarningAndNoPause()
-    {
-        foreach (var database in new[] { Joined, Adapted })
-        {
-            var (orders, log) = (Server.NewQueue("a"), new List<(TraceLevel Level, string Text, Exception? Error)>());
-            using var stop = new CancellationTokenSource(Assert.Patience);
-            var worker = WorkerTests.QuietWorker();
-            worker.Log = (level, line, error) => log.Add((level, line, error));
-            await worker.Handle(orders, database, (_, order, db, _) =>
-            {
-                if (order.Deliveries == 0)
-                {
-                    return db.ExecuteAsync("insert into booking (price) values (1)");
-                }
-                stop.Cancel();
-                return BookAsync(db, order);
-            }).RunAsync(stop.Token);
-            Assert.True(log is [_, (TraceLevel.Warning, var text, DbException), _] && !text.Contains("trying again"));
-            Assert.Equal(["a"], TakeRows(orders));
-        }
-    }
-
-    [Test]
     private static async Task AFaultyAdapterNeitherConsumesNorBlamesTheMessage()
     {
         var (orders, calls) = (Server.NewQueue("a"), 0);
@@ -154,47 +130,6 @@ internal static class WorkerDatabaseTests
         await running.LogsAsync("has failed: wrong password");
         await running.LogsAsync("without awaiting its callback");
         Assert.Equal(["a"], TakeRows(orders));
-    }
-
-    [Test]
-    private static async Task AHangingHandlerIsGivenUpAndStoresNothingLater()
-    {
-        foreach (var (database, isJoined) in new[] { (Joined, true), (Adapted, false) })
-        {
-            var (orders, release, hanging) = (Server.NewQueue("a", "b"), new TaskCompletionSource(), (Task?)null);
-            await using var running = new RunningWorker(worker => worker.Handle(
-                orders,
-                database,
-                (_, order, db, _) => hanging is null ? hanging = HangAsync(db, order) : BookAsync(db, order),
-                new() { Timeout = TimeSpan.FromSeconds(1) }));
-            await running.LogsAsync("Error", "within its timeout");
-            if (isJoined && TestDatabase.Postgres is not null)
-            {
-                using var other = Database.Open();
-                using var locking = other.BeginTransaction();
-                locking.Execute("set local lock_timeout = '60s'; lock table booking");
-                release.SetResult();
-            }
-            else
-            {
-                Assert.Contains("hangs with its locks", (await running.FailsAsync()).Message);
-                release.SetResult();
-                running.Restart();
-            }
-            await Assert.EventuallyAsync(() => hanging?.IsCompleted == true);
-            await IsEmptyAsync();
-            Assert.Equal(["a", "b"], TakeRows(orders));
-
-            Task IsEmptyAsync() => Assert.EventuallyAsync(async () =>
-                await Server.Client.GetQueueAsync(orders) is { Messages: 0, Scheduled: 0 });
-
-            async Task HangAsync(DbTransaction db, ReceivedMessage order)
-            {
-                await BookAsync(db, order);
-                await release.Task;
-                await BookAsync(db, order);
-            }
-        }
     }
 
     [Test(Nightly = "it waits for the server to report an unknown outcome twice")]

@@ -1,6 +1,5 @@
 using System.Data;
 using System.Data.Common;
-using System.Globalization;
 
 namespace Handfast;
 
@@ -8,88 +7,89 @@ namespace Handfast;
 /// Runs Handfast's own statements on the application's connection, with the driver's asynchronous methods unless the
 /// caller is <see cref="Blocking"/>. Statements have no parameters, because drivers differ in their syntax.
 /// </summary>
-internal sealed class Sql(DbConnection connection)
+/// <param name="connection">The connection.</param>
+/// <param name="database">See <see cref="Enlisted.Database"/>.</param>
+internal sealed class Sql(DbConnection connection, string? database = null)
 {
-    public DbConnection Connection { get; } = connection;
-
     /// <summary>The driver's transaction, from <see cref="BeginAsync"/> until <see cref="EndAsync"/>.</summary>
     public DbTransaction? Transaction { get; private set; }
 
-    public bool IsOpen => (Connection.State & ConnectionState.Open) != 0;
+    public bool IsOpen => (connection.State & ConnectionState.Open) != 0;
 
-    /// <summary>Returns the number of rows that the statements have changed.</summary>
-    public async Task<int> ExecuteAsync(string sql)
+    /// <summary>Npgsql calls a broken connection closed, and tells the difference in a property of its own.</summary>
+    public bool IsBroken => DatabaseError.Property(connection, "FullState") is ConnectionState.Broken;
+
+    /// <summary>For this level, the drivers of SQLite send BEGIN IMMEDIATE.</summary>
+    private IsolationLevel Level => database == "sqlite" ? IsolationLevel.Serializable : IsolationLevel.Unspecified;
+
+    public async Task ExecuteAsync(string sql)
     {
         using var command = Command(sql);
-        return Blocking.IsActive
-            ? command.ExecuteNonQuery()
-            : await command.ExecuteNonQueryAsync().ConfigureAwait(false);
+        _ = Blocking.IsActive ? command.ExecuteNonQuery() : await command.ExecuteNonQueryAsync().ConfigureAwait(false);
     }
 
-    /// <summary>Returns the rows of a query as text.</summary>
-    public async Task<List<string?[]>> RowsAsync(string sql)
+    /// <summary>Stops at the first error. Only PostgreSQL's drivers all take several statements at once.</summary>
+    public Task RunAsync(List<string> statements) => database == "postgres" && statements.Count > 0
+        ? ExecuteAsync(string.Join("; ", statements))
+        : Enclosure.RunAsync(ExecuteAsync, statements);
+
+    /// <summary>Returns the first value of a query, and blocks.</summary>
+    public string? Value(string sql)
     {
         using var command = Command(sql);
-        using var reader = Blocking.IsActive
-            ? command.ExecuteReader()
-            : await command.ExecuteReaderAsync().ConfigureAwait(false);
-        List<string?[]> rows = [];
-        while (Blocking.IsActive ? reader.Read() : await reader.ReadAsync().ConfigureAwait(false))
-        {
-            var values = new object[reader.FieldCount];
-            reader.GetValues(values);
-            rows.Add(Array.ConvertAll(values, value => value switch
-            {
-                DBNull => null,
-                byte[] bytes => Bytes.Text(bytes),
-                _ => Convert.ToString(value, CultureInfo.InvariantCulture),
-            }));
-        }
-        return rows;
+        return command.ExecuteScalar()?.ToString();
     }
 
-    /// <summary>Returns the first value of a query, or null if it has no rows.</summary>
-    public async Task<string?> ValueAsync(string sql) =>
-        (await RowsAsync(sql).ConfigureAwait(false)).FirstOrDefault()?[0];
+    /// <summary>Fails inside a transaction, unless <see cref="BeginAsync"/> does so, as with Npgsql.</summary>
+    /// <param name="statement">The script's statement for this.</param>
+    public Task RequireIdleAsync(string? statement) => RunAsync(database switch
+    {
+        // Some drivers nest their transactions, and then send no BEGIN.
+        "sqlite" => ["BEGIN", "ROLLBACK"],
+        // ODBC knows only the transactions that it has begun. This must precede the first query of one.
+        "postgres" when connection.GetType().Name == "OdbcConnection" => ["SET TRANSACTION NOT DEFERRABLE"],
+        _ => statement is null ? [] : [statement],
+    });
 
 #if NET
-    public async Task BeginAsync(IsolationLevel level) => Transaction = Blocking.IsActive
-        ? Connection.BeginTransaction(level)
-        : await Connection.BeginTransactionAsync(level).ConfigureAwait(false);
-
-    public Task CommitAsync() => Blocking.IsActive ? Done(Transaction!.Commit) : Transaction!.CommitAsync();
+    public async Task BeginAsync() => Transaction = Blocking.IsActive
+        ? connection.BeginTransaction(Level)
+        : await connection.BeginTransactionAsync(Level).ConfigureAwait(false);
 #else
-    public Task BeginAsync(IsolationLevel level) => Done(() => Transaction = Connection.BeginTransaction(level));
-
-    public Task CommitAsync() => Done(Transaction!.Commit);
+    public Task BeginAsync() => Task.FromResult(Transaction = connection.BeginTransaction(Level));
 #endif
 
-    /// <summary>Disposes of the driver's transaction, which rolls back what is still open.</summary>
-    public Task EndAsync()
+    /// <summary>Disposes of the driver's transaction, which the script has ended.</summary>
+    public async Task EndAsync()
     {
-        if (Transaction is not { } ended)
+        if (database != "sqlite" || Transaction is null)
         {
-            return Task.CompletedTask;
+            await DisposeTransactionAsync().ConfigureAwait(false);
+            return;
         }
-        Transaction = null;
+        // The driver's rollback fails without a transaction, and does nothing if it has seen the program end its own.
+        await Tasks.FailureOfAsync(() => ExecuteAsync("BEGIN")).ConfigureAwait(false);
+        await DisposeTransactionAsync().ConfigureAwait(false);
+        await Tasks.FailureOfAsync(() => ExecuteAsync("BEGIN")).ConfigureAwait(false);
+        await ExecuteAsync("ROLLBACK").ConfigureAwait(false);
+    }
+
+    private Task DisposeTransactionAsync()
+    {
+        (var ended, Transaction) = (Transaction, null);
 #if NET
-        if (!Blocking.IsActive)
+        if (ended is not null && !Blocking.IsActive)
         {
             return ended.DisposeAsync().AsTask();
         }
 #endif
-        return Done(ended.Dispose);
-    }
-
-    private static Task Done(Action action)
-    {
-        action();
+        ended?.Dispose();
         return Task.CompletedTask;
     }
 
     private DbCommand Command(string sql)
     {
-        var command = Connection.CreateCommand();
+        var command = connection.CreateCommand();
         command.CommandText = sql;
         try
         {

@@ -27,6 +27,7 @@ internal sealed class Ask(MessageField field, params MessageField[] answers)
     public static readonly Ask Commit = new(Wire.Request.Commit, Wire.Reply.Go, Wire.Reply.Outcome);
     public static readonly Ask ReportOutcome = new(Wire.Request.ReportOutcome, Wire.Reply.Outcome);
     public static readonly Ask Rollback = new(Wire.Request.Rollback, Wire.Reply.Outcome, Wire.Reply.Done);
+    public static readonly Ask Classify = new(Wire.Request.Classify, Wire.Reply.Outcome);
     public static readonly Ask AskOutcome = new(Wire.Request.AskOutcome, Wire.Reply.Outcome);
     public static readonly Ask ExportTransaction = new(Wire.Request.ExportTransaction, Wire.Reply.Exported);
     public static readonly Ask JoinTransaction = new(Wire.Request.JoinTransaction, Wire.Reply.JoinedTransaction);

@@ -63,7 +63,7 @@ internal sealed class Anchors(Server server)
 /// </summary>
 internal sealed class Anchor : IDisposable
 {
-    private const string Postgres = "postgres-marker", Mysql = "mysql-marker", Sqlite = "sqlite-marker";
+    private const string MysqlDuplicateKey = "1062";
     private const string Key = "X'000000000000000000000000000000000000000000000000{token}'";
     private const string Close = "CLOSE handfast_anchor_{slot}";
 
@@ -82,8 +82,6 @@ internal sealed class Anchor : IDisposable
     /// <summary>Spares the next transaction, but needs PL/pgSQL. Elsewhere it is a harmless syntax error.</summary>
     private const string CloseIfOpen =
         $"DO U&'BEGIN EXECUTE ''{Close}''!003B EXCEPTION WHEN invalid_cursor_name THEN END' UESCAPE '!'";
-
-    private static readonly string[] MysqlDuplicateKey = ["1062"];
 
     /// <summary>The slots of the running calls. Several clients may share a connection to a database.</summary>
     private static readonly HashSet<int> Slots = [];
@@ -127,7 +125,7 @@ internal sealed class Anchor : IDisposable
     /// <summary>Runs the opening SQL. It throws if the anchor has failed.</summary>
     public async Task OpenAsync(Enlisted enlisted)
     {
-        if (listed is null && enlisted.Kind is not (Postgres or Mysql or Sqlite))
+        if (listed is null && enlisted.IsOdbc)
         {
             // An anchor that is set only now could be in the connection's next transaction.
             await UnsetAsync().ConfigureAwait(false);
@@ -136,13 +134,13 @@ internal sealed class Anchor : IDisposable
             throw new JoinException(text, isRetryable: true);
         }
         await setting.ConfigureAwait(false);
-        if (savepoint is not null && enlisted.Kind == Mysql)
+        if (savepoint is not null && enlisted.IsMysql)
         {
             await ReplaceAsync(savepoint, enlisted).ConfigureAwait(false);
         }
         savepoint?.Leave();
-        closesPlainly = enlisted.Kind == Postgres && anchors.Find(resource) is null;
-        await Enclosure.RunAsync(execute, enlisted.OpeningSql).ConfigureAwait(false);
+        closesPlainly = enlisted.IsPostgres && anchors.Find(resource) is null;
+        await enlisted.OpenAsync(execute).ConfigureAwait(false);
     }
 
     /// <summary>The server's closing SQL needs PL/pgSQL, which a PostgreSQL that is not listed may lack.</summary>
@@ -183,11 +181,12 @@ internal sealed class Anchor : IDisposable
     /// <summary>If the savepoint is still there behind the row, the row is in the transaction of the call.</summary>
     private async Task ReplaceAsync(AnchorSavepoint own, Enlisted enlisted)
     {
+        var schema = enlisted.Resource.TextOrNull(Wire.Resource.Schema) is { } name ? $"{name}." : "";
         try
         {
-            await RunAsync($"INSERT INTO {enlisted.OutcomeTable} {Row}").ConfigureAwait(false);
+            await RunAsync($"INSERT INTO {schema}handfast_outcome {Row}").ConfigureAwait(false);
         }
-        catch (Exception error) when (DatabaseError.In(error)?.Is(Dialect.Mysql, MysqlDuplicateKey) == true)
+        catch (Exception error) when (DatabaseError.In(error) is { Number: MysqlDuplicateKey })
         {
             // MySqlConnector drops the first comments of a prepared statement, so the default anchor was this row.
             return;
@@ -197,8 +196,8 @@ internal sealed class Anchor : IDisposable
         {
             await RunAsync($"RELEASE {SetSavepoint}").ConfigureAwait(false);
         }
-        catch (Exception error) when (!Verdict.Causes(error).Any(
-            each => Verdict.IsOutage(each) || each is OperationCanceledException or TimeoutException))
+        catch (Exception error) when (DatabaseError.In(error) is not { IsDisconnect: true }
+            && !Verdict.Causes(error).Any(each => each is OperationCanceledException or TimeoutException))
         {
             var text = $"the transaction at {resource} has ended while WithinAsync was starting, and nothing was sent; "
                 + "call it in an open transaction, and wait for it before you end that or a savepoint";

@@ -10,10 +10,6 @@ internal sealed class Enclosure(string resource, Enlisted enlisted)
 
     public Enlisted Enlisted => enlisted;
 
-    public bool IsMysql => enlisted.Kind == "mysql-marker";
-
-    public bool IsPostgres => enlisted.Kind == "postgres-marker";
-
     /// <summary>The server's statement that shows whether the program's connection works.</summary>
     public string Probe => enlisted.Answer.Text(Wire.Enlisted.Probe);
 
@@ -33,7 +29,7 @@ internal sealed class Enclosure(string resource, Enlisted enlisted)
     /// Whether the worker may go on before the server's check (P157). At SQLite, and perhaps over ODBC, the server's
     /// statement would wait for the next transaction's write lock.
     /// </summary>
-    public bool AllowsReportAhead => HasAdapterReturned && (IsMysql || IsPostgres);
+    public bool AllowsReportAhead => HasAdapterReturned && (enlisted.IsMysql || enlisted.IsPostgres);
 
     /// <summary>The blame that the prepare has found. It holds whatever error the program reports later.</summary>
     public Verdict? Verdict { get; set; }

@@ -22,7 +22,7 @@ namespace Handfast;
 /// <param name="enclosure">The framework's transaction, if there is one.</param>
 /// <param name="hasBatch">Whether one receive has returned several messages.</param>
 /// <param name="isShared">Whether it has a dependent or a participant.</param>
-/// <param name="hidesErrors">Whether the server must not get the text of a database's error (S24).</param>
+/// <param name="describe">Returns the verdict that the client proposes for an error, with its facts.</param>
 internal sealed class Ending(
     Session? taken,
     string? id,
@@ -31,10 +31,13 @@ internal sealed class Ending(
     Enclosure? enclosure,
     bool hasBatch,
     bool isShared,
-    bool hidesErrors)
+    Func<Exception?, Step, Verdict> describe)
 {
     private const string LeaveIt = "leave commit and rollback to Handfast and keep the connection open, or let a "
         + "framework have them with WithinAsync, or with Ambient.Enlist in a TransactionScope";
+
+    private const string DeadLettered =
+        "Committed rows stay, nothing was sent, and received messages are dead-lettered";
 
     private Outcome outcome = Outcome.Undecided;
 
@@ -53,6 +56,8 @@ internal sealed class Ending(
 
     /// <inheritdoc cref="Work.Reported"/>
     public Verdict? Reported { get; private set; }
+
+    public bool HasRequestedRollback { get; private set; }
 
     public bool HasCommitted => outcome.State == OutcomeState.Committed;
 
@@ -143,10 +148,10 @@ internal sealed class Ending(
         // The coordinator sees whether a connection with an early marker has committed before it was closed.
         await RejectIfGivenAwayAsync(sparesEarlyMarker: true).ConfigureAwait(false);
         await RollBackDatabasesAsync().ConfigureAwait(false);
-        await RejectIfGoneAsync().ConfigureAwait(false);
-        var given = IsBlameless ? Verdict.None : verdict();
-        await (enclosure?.Verdict is { } found && given.Blame != Blame.Reject ? TellAllAsync(found) : TellAsync(given))
-            .ConfigureAwait(false);
+        var given = verdict();
+        await (enclosure?.Verdict is { } found && (IsBlameless || given.Blame != Blame.Reject)
+            ? TellAllAsync(found)
+            : TellAsync(given)).ConfigureAwait(false);
     }
 
     /// <summary>Rolls back at the program's wish, and throws if the database has committed.</summary>
@@ -173,7 +178,7 @@ internal sealed class Ending(
 
     /// <summary>Rolls back at the queue managers.</summary>
     public Task TellAsync(Verdict verdict) =>
-        TellAllAsync(IsBlameless ? Verdict.None : hasBatch ? verdict.ForBatch() : verdict);
+        TellAllAsync(IsBlameless ? verdict.WithoutBlame() : hasBatch ? verdict.ForBatch() : verdict);
 
     /// <summary>Releases the connections. Closing them lets the coordinator find an unknown outcome (P21).</summary>
     public void Release()
@@ -237,25 +242,20 @@ internal sealed class Ending(
 
     private async Task<Outcome> CommitAtAsync(DatabaseBranch last, List<string> probes, bool serverVerifies)
     {
-        string? doubt;
-        try
+        if (await Tasks.FailureOfAsync(() => last.CommitAsync(probes)).ConfigureAwait(false) is { } error)
         {
-            await last.ProbeAsync(probes).ConfigureAwait(false);
-            doubt = await last.CommitAsync().ConfigureAwait(false);
+            await RollBackDatabasesAsync().ConfigureAwait(false);
+            var verdict = describe(error, Step.Commit);
+            var failure = WithUndoErrors(IsBlameless ? verdict.WithoutBlame() : verdict);
+            outcome = await ReportAsync(isCertain: false, failure: failure).ConfigureAwait(false);
+            return outcome is { State: OutcomeState.RolledBack, HasStoredRows: false }
+                ? throw Failed(last, error, Reported!)
+                : outcome;
         }
-        catch (BranchException failure)
-        {
-            throw await FailedAsync(last, failure).ConfigureAwait(false);
-        }
-        var told = await ReportAsync(isCertain: doubt is null, mustWait: serverVerifies).ConfigureAwait(false);
-        doubt ??= serverVerifies ? "its standby did not get the commit" : null;
-        if (told.State != OutcomeState.RolledBack)
-        {
-            return told;
-        }
-        return doubt is null
-            ? new(OutcomeState.Heuristic, $"{last.Name} has committed, and the coordinator has rolled back")
-            : new(OutcomeState.RolledBack, $"{last.Name} could not commit: {doubt}");
+        var told = await ReportAsync(isCertain: true, mustWait: serverVerifies).ConfigureAwait(false);
+        return told.State != OutcomeState.RolledBack ? told
+            : serverVerifies ? new(told.State, $"{last.Name} could not commit: its standby did not get the commit")
+            : new(OutcomeState.Heuristic, $"{last.Name} has committed, and the coordinator has rolled back");
     }
 
     private Task<Call> RequestCommitAsync(List<Proto> sends) => Session.StartAsync(
@@ -264,7 +264,7 @@ internal sealed class Ending(
             .Messages(Wire.Commit.Messages, sends));
 
     /// <summary>Unless the database's commit is certain, the coordinator reads the marker row (P12).</summary>
-    private async Task<Outcome> ReportAsync(bool isCertain, bool mustWait = false)
+    private async Task<Outcome> ReportAsync(bool isCertain, bool mustWait = false, Verdict? failure = null)
     {
         var mayGoOn = !mustWait && (enclosure?.AllowsReportAhead ?? isCertain);
         if (mayGoOn && await TryReportAheadAsync().ConfigureAwait(false))
@@ -272,9 +272,11 @@ internal sealed class Ending(
             return Outcome.Committed;
         }
         var until = Clock.Now + Session.Patience;
-        var report = new Proto().Text(Wire.ReportOutcome.Gtrid, id).Flag(Wire.ReportOutcome.Committed, isCertain);
+        var report = new Proto().Text(Wire.ReportOutcome.Gtrid, id).Flag(Wire.ReportOutcome.Committed, isCertain)
+            .Message(Wire.ReportOutcome.Blame, failure?.Encode());
         // A report over another session decides nothing (P11). The coordinator asks the database itself.
         var answer = await Session.AskOrCloseAsync(Ask.ReportOutcome, report).ConfigureAwait(false);
+        Reported = failure?.WithoutBlame().DecidedBy(answer);
         return await SettledAsync(answer is null ? Outcome.Undecided : Outcome.Of(answer), until).ConfigureAwait(false);
     }
 
@@ -344,13 +346,13 @@ internal sealed class Ending(
     {
         foreach (var database in databases)
         {
-            try
+            if (await Tasks.FailureOfAsync(database.CloseAsync).ConfigureAwait(false) is { } error)
             {
-                await database.FinishAsync().ConfigureAwait(false);
-            }
-            catch (BranchException failure)
-            {
-                throw await FailedAsync(database, failure).ConfigureAwait(false);
+                await RollBackDatabasesAsync().ConfigureAwait(false);
+                var verdict = describe(cause = error, Step.Close);
+                await TellAsync(verdict with { Reason = $"{database.Name} could not commit: {verdict.Reason}" })
+                    .ConfigureAwait(false);
+                throw Failed(database, error, Reported ?? await verdict.ClassifyAsync(Session).ConfigureAwait(false));
             }
         }
         foreach (var remote in remotes)
@@ -375,18 +377,20 @@ internal sealed class Ending(
         return new($"rolled back: {error.Message}", id, error.IsRetryable, error);
     }
 
-    private async Task<RolledBackException> FailedAsync(DatabaseBranch database, BranchException failure)
+    /// <summary>A batch may succeed without the message that has caused its failure.</summary>
+    private RolledBackException Failed(DatabaseBranch database, Exception error, Verdict decided) => new(
+        decided.WithAdvice($"rolled back: {database.Name} could not commit: {error.Message}"),
+        id,
+        decided.IsRetryable || (hasBatch && decided.Blame == Blame.Message),
+        error);
+
+    private Verdict WithUndoErrors(Verdict verdict)
     {
-        await RollBackDatabasesAsync().ConfigureAwait(false);
-        await RejectIfGoneAsync().ConfigureAwait(false);
-        var failed = $"{database.Name} could not commit: ";
-        // An error does not count against the messages if the database is unhealthy (P22).
-        var blame = failure.Blame == Blame.Message && database.IsLost ? Verdict.Outage : failure.Blame;
-        var facts = failure.IsOfWork ? Facts.Of(failure, [database], 0, hidesErrors) : null;
-        await TellAsync(new(blame, failed + (hidesErrors ? Verdict.Hidden : failure.Message)) { Facts = facts })
-            .ConfigureAwait(false);
-        var isRetryable = failure.IsRetryable && (blame != Blame.Message || hasBatch);
-        return new($"rolled back: {failed}{failure.Message}", id, isRetryable, failure.InnerException);
+        var facts =
+            from resource in databases.Select(each => each.Enlisted).Append(enclosure?.Enlisted).OfType<Enlisted>()
+            from error in resource.UndoErrors.SelectMany(DatabaseError.AllIn)
+            select error.Encode(Step.RollBack, [resource], hidesText: false);
+        return verdict with { Facts = [.. verdict.Facts, .. facts] };
     }
 
     /// <summary>The coordinator rolls back those that have prepared.</summary>
@@ -394,7 +398,7 @@ internal sealed class Ending(
     {
         foreach (var database in databases)
         {
-            await database.EndByRollbackAsync().ConfigureAwait(false);
+            await database.RollBackAsync().ConfigureAwait(false);
         }
     }
 
@@ -422,28 +426,17 @@ internal sealed class Ending(
         }
     }
 
+    /// <summary>Dead-letters the received messages, because another delivery could write their rows again.</summary>
     private async Task RejectIfGivenAwayAsync(bool sparesEarlyMarker = false)
     {
-        if (databases.Find(each => each.IsGivenAway && !(sparesEarlyMarker && each.HasEarlyMarker))
-            is { Name: var name })
+        if (databases.Find(each => each.IsGivenAway && !(sparesEarlyMarker && each.HasEarlyMarker)) is { } closed)
         {
             await RollBackDatabasesAsync().ConfigureAwait(false);
-            await RejectAsync($"closed its connection to {name}, and may have committed").ConfigureAwait(false);
+            var text = "the transaction was ended by the program or its pool, which closed its connection to "
+                + $"{closed.Name}, and may have committed. {DeadLettered}; {LeaveIt}";
+            await TellAllAsync(new(Blame.Reject, text)).ConfigureAwait(false);
+            throw new RolledBackException(text, id, isRetryable: false, cause);
         }
-    }
-
-    private Task RejectIfGoneAsync() =>
-        databases.Find(each => each.IsGone) is { Name: var name }
-            ? RejectAsync($"committed or rolled back at {name}")
-            : Task.CompletedTask;
-
-    /// <summary>Dead-letters the received messages, because another delivery would write their rows again.</summary>
-    private async Task RejectAsync(string deed)
-    {
-        var text = $"the transaction was ended by the program or its pool, which {deed}. "
-            + $"Committed rows stay, nothing was sent, and received messages are dead-lettered; {LeaveIt}";
-        await TellAllAsync(new(Blame.Reject, text)).ConfigureAwait(false);
-        throw new RolledBackException(text, id, isRetryable: false, cause);
     }
 
     /// <summary>If the request is lost, the server rolls back when it detects the disconnect.</summary>
@@ -461,7 +454,8 @@ internal sealed class Ending(
             verdict = new(Verdict.Outage, verdict.Reason);
         }
         outcome = new(OutcomeState.RolledBack, verdict.Reason);
-        Reported = verdict;
+        Reported = verdict = WithUndoErrors(verdict);
+        HasRequestedRollback = true;
         if (request is null)
         {
             await (HasEarlyMarker ? LeaveRemotesAsync() : RollBackRemotesAsync(verdict)).ConfigureAwait(false);
@@ -480,10 +474,20 @@ internal sealed class Ending(
             .Flag(Wire.Rollback.Ahead, IsAhead && HasEarlyMarker);
         var answer = await Session.AskOrCloseAsync(Ask.Rollback, rollback).ConfigureAwait(false);
         Reported = verdict.DecidedBy(answer);
-        if (IsAhead || !HasEarlyMarker)
+        if (!IsAhead && HasEarlyMarker)
         {
-            return;
+            await FollowMarkerAsync(answer, verdict, until).ConfigureAwait(false);
         }
+        if (Reported.Blame == Blame.Reject && verdict.Blame != Blame.Reject && !HasCommitted)
+        {
+            var text = $"{Reported.WithAdvice(cause?.Message ?? verdict.Reason)}. {DeadLettered}";
+            throw new RolledBackException(text, id, isRetryable: false, cause);
+        }
+    }
+
+    /// <summary>Learns what the coordinator has found in the database after a rollback.</summary>
+    private async Task FollowMarkerAsync(Fields? answer, Verdict verdict, long until)
+    {
         var isAnswered = answer?.Is(Wire.Reply.Outcome) == true;
         if (isAnswered || request is not null || enclosure is not null || remotes.Count > 0)
         {

@@ -22,7 +22,8 @@ internal sealed class RemoteBranch(string name, Session session, Proto xid)
         Session session;
         try
         {
-            var server = coordinator.Other(enlisted.Address, ServiceKeys.Find(name, enlisted.Address));
+            var address = enlisted.Resource.Text(Wire.Resource.Address);
+            var server = coordinator.Other(address, ServiceKeys.Find(name, address));
             session = await server.TakeAsync(token).ConfigureAwait(false);
         }
         catch (RequestException error)
@@ -31,7 +32,7 @@ internal sealed class RemoteBranch(string name, Session session, Proto xid)
         }
         try
         {
-            if (!session.ManagerId.SequenceEqual(enlisted.ResourceId))
+            if (!session.ManagerId.SequenceEqual(enlisted.Resource.Bytes(Wire.Resource.ResourceId)))
             {
                 throw new JoinException($"the server at {session.Server} is not the registered {name}; "
                     + $"register it again with: handfast resource add {name} --service URL");

@@ -11,6 +11,9 @@ internal sealed record Verdict(Blame Blame, string Reason)
     /// <summary>The client infers an outage or a conflict. Programs cannot give this blame.</summary>
     public const Blame Outage = (Blame)Wire.BlameKind.Outage;
 
+    /// <summary>The server reads 16 causes, among which lost connections and the rollback's errors need room.</summary>
+    private const int ErrorsMax = 8;
+
     public static readonly Verdict None = new(Blame.None, "");
 
     /// <summary>Whether the program has chosen it, with an exception that exists for this purpose.</summary>
@@ -22,8 +25,19 @@ internal sealed record Verdict(Blame Blame, string Reason)
     /// <summary>Whether the server has answered that it spaces the retries, after an error of the schema.</summary>
     public bool IsDelayed { get; private init; }
 
-    /// <summary>The result of <see cref="Handfast.Facts.Of"/>.</summary>
-    public List<Proto>? Facts { get; init; }
+    /// <summary>Whether the server has answered that the work has lost against concurrent work.</summary>
+    public bool IsConflict { get; private init; }
+
+    /// <summary>Whether the same work may succeed later, unless the server has answered otherwise.</summary>
+    public bool IsRetryable { get; private init; } = true;
+
+    /// <summary>Whether it is an outage other than an error of the schema.</summary>
+    public bool IsPassing => Blame == Outage && !IsDelayed;
+
+    /// <summary>The errors of databases, as <c>DatabaseError</c>.</summary>
+    public List<Proto> Facts { get; init; } = [];
+
+    private string Advice { get; init; } = "";
 
     private long? RetryAfterMs { get; init; }
 
@@ -37,51 +51,39 @@ internal sealed record Verdict(Blame Blame, string Reason)
             _ => null,
         };
 
-    /// <summary>Judges the exception that has ended a transaction, after the databases have rolled back.</summary>
+    /// <summary>Describes the exception that has ended a transaction, after the databases have rolled back.</summary>
     /// <param name="error">The exception, or null if none is known.</param>
-    /// <param name="databases">The databases that had joined.</param>
-    /// <param name="receivedBytes">The size of the received bodies.</param>
+    /// <param name="step">The step in which it has occurred.</param>
+    /// <param name="resources">The databases of the transaction.</param>
+    /// <param name="losses">The facts of their lost connections.</param>
     /// <param name="hidesText">A received message was encrypted, so the text must not reach the server (S24).</param>
-    /// <param name="within">The framework's transaction, if there is one.</param>
     /// <param name="countsCancellation">See <see cref="Work.IsOfWorker"/>.</param>
     public static Verdict Of(
         Exception? error,
-        List<DatabaseBranch> databases,
-        long receivedBytes,
+        Step step,
+        List<Enlisted> resources,
+        List<Proto> losses,
         bool hidesText,
-        Enclosure? within = null,
         bool countsCancellation = false)
     {
         var causes = Causes(error).ToList();
-        var failures = causes.OfType<DbException>().Select(DatabaseError.Of).ToList();
-        var lost = databases.FindAll(each => each.IsLost);
-        if (failures.Find(each => LocalBlame.IsOfSchema(each, within)) is { Cause: var listed })
+        // A join has asked for its own verdict, and its errors tell nothing about the messages.
+        var failures = causes.Exists(each => each is JoinException) ? [] : DatabaseError.AllIn(error).ToList();
+        // The refusal may come from another queue manager, or from a request outside of the transaction (P227).
+        var missing = causes.Where(each => each is RefusedException { Code: RefusalCode.QueueNotFound })
+            .Select(_ => new Proto().Number(Wire.DatabaseError.Condition, Wire.DatabaseErrorCondition.Schema));
+        var outage = causes.FindLast(IsOutage);
+        var verdict = RequestedBy(error) ?? error switch
         {
-            return new(Outage, Describe(listed));
-        }
-        if (failures.Find(each => LocalBlame.IsOfMessage(each, databases, within)) is { Cause: var blamed })
-        {
-            return new(Blame.Message, Location.Add(hidesText ? WithoutText(blamed) : blamed.Message, causes));
-        }
-        var outages = causes.FindAll(IsOutage);
-        var isTooLarge = lost.Exists(each => each.MayBeTooLarge(receivedBytes));
-        if (lost.Count + outages.Count > 0 && !isTooLarge && !failures.Exists(failure => failure.IsSessionLimit))
-        {
+            _ when outage is not null => new(Outage, Describe(outage)),
             // A cancellation is the program's own wish.
-            return outages.FindLast(each => each is not OperationCanceledException) is { } outage
-                ? new(Outage, Describe(outage))
-                : lost.Count > 0 ? new(Outage, Location.Add($"the connection to {lost[0].Name} was lost", causes))
-                : countsCancellation ? new(Blame.Unknown, Describe(error!))
-                : None;
-        }
-        if (error is not null)
-        {
-            var isTimeout = failures.Exists(LocalBlame.IsTimeout);
-            return new(isTimeout ? Outage : Blame.Unknown, Describe(error));
-        }
-        // The application may have failed to connect. Without a reason, nothing counts while a database is down.
-        var hasDatabase = within is not null || databases.Count > 0;
-        return new(Blame.Unknown, hasDatabase ? "the transaction was disposed without a commit" : "");
+            _ when causes.Exists(IsCancellation) && !countsCancellation && losses.Count == 0 => None,
+            not null => new(Blame.Unknown, Describe(failures.FirstOrDefault()?.Cause ?? error)),
+            // The program may have failed to connect. Without a reason, nothing counts while a database is down.
+            null => new(Blame.Unknown, resources.Count > 0 ? "the transaction was disposed without a commit" : ""),
+        };
+        var facts = failures.Select(each => each.Encode(step, resources, hidesText)).Take(ErrorsMax);
+        return verdict with { Facts = [.. facts, .. losses, .. missing] };
 
         string Describe(Exception cause) =>
             Location.Add(hidesText ? WithoutText(cause) : $"{cause.GetType()}: {cause.Message}", causes);
@@ -95,17 +97,17 @@ internal sealed record Verdict(Blame Blame, string Reason)
         _ => [error, .. Causes(error.InnerException)],
     };
 
-    /// <summary>Returns whether the error tells of an outage or a shutdown, which no message has caused.</summary>
+    /// <summary>Returns whether a request or a join has failed in a way that no message has caused.</summary>
     public static bool IsOutage(Exception error) => error switch
     {
         RefusedException refused => refused.IsRetryable || refused.MayHaveHappened,
         JoinException join => !join.IsMisuse,
-        RequestException or OutcomeUnknownException or HandfastException { IsRetryable: true } => true,
-        DbException failure => DatabaseError.Of(failure).IsOutage,
-        // HttpClient reports its timeout as a cancellation, and one message can cause that every time.
-        OperationCanceledException => error.InnerException is not TimeoutException,
-        _ => false,
+        _ => error is RequestException or OutcomeUnknownException or HandfastException { IsRetryable: true },
     };
+
+    /// <summary>HttpClient reports its timeout as a cancellation, and one message can cause that every time.</summary>
+    public static bool IsCancellation(Exception error) =>
+        error is OperationCanceledException { InnerException: not TimeoutException };
 
     /// <summary>
     /// Returns the verdict for a batch, in which most messages may be good. The first count in <c>abandoned</c> delays
@@ -115,23 +117,41 @@ internal sealed record Verdict(Blame Blame, string Reason)
         ? this with { Blame = Blame.Unknown, Reason = $"its batch failed: {Reason}" }
         : this;
 
-    public Proto Encode() => Blame is not Blame.None
-        ? new Proto().Number(Wire.Blame.Kind, (int)Blame).Text(Wire.Blame.Error, Location.Shortened(Reason))
-            .ExplicitNumber(Wire.Blame.RetryAfterMs, RetryAfterMs).Messages(Wire.Blame.Causes, Facts ?? [])
-        : new Proto().Number(Wire.Blame.Kind, Wire.BlameKind.None);
+    /// <summary>Returns the verdict for a statement of Handfast, whose refusal no message has caused.</summary>
+    public Verdict OfOwnStatement() => new(IsPassing ? Outage : Blame is Blame.None ? Blame : Blame.Unknown, Reason);
 
-    /// <summary>Takes the server's blame from the response to a rollback, if that has one.</summary>
+    /// <summary>Keeps the facts, from which the server may learn that rows are stored.</summary>
+    public Verdict WithoutBlame() => None with { Facts = Facts };
+
+    public Proto Encode() => new Proto().Number(Wire.Blame.Kind, (int)Blame)
+        .Text(Wire.Blame.Error, Blame is Blame.None ? null : Location.Shortened(Reason))
+        .ExplicitNumber(Wire.Blame.RetryAfterMs, RetryAfterMs).Messages(Wire.Blame.Causes, Facts);
+
+    /// <summary>Takes the server's verdict from a response, if that has one.</summary>
     public Verdict DecidedBy(Fields? answer) =>
-        answer?.Is(Wire.Reply.Outcome) == true
-        && (Blame)answer.Message(Wire.TransactionOutcome.Blame).Number(Wire.Blame.Kind) is not Blame.None and var kind
-            ? this with { Blame = kind, IsDelayed = answer.Flag(Wire.TransactionOutcome.Delayed) }
+        answer?.Is(Wire.Reply.Outcome) == true && answer.Has(Wire.TransactionOutcome.Blame)
+            ? this with
+            {
+                Blame = (Blame)answer.Message(Wire.TransactionOutcome.Blame).Number(Wire.Blame.Kind),
+                IsDelayed = answer.Flag(Wire.TransactionOutcome.Delayed),
+                IsConflict = answer.Flag(Wire.TransactionOutcome.Conflict),
+                IsRetryable = answer.Flag(Wire.TransactionOutcome.Retryable),
+                Advice = answer.Text(Wire.TransactionOutcome.Advice),
+            }
             : this;
+
+    /// <summary>Asks for the verdict that a rollback would get.</summary>
+    public async Task<Verdict> ClassifyAsync(Session session) => Facts.Count == 0 ? this : DecidedBy(await session
+        .AskOrCloseAsync(Ask.Classify, new Proto().Message(Wire.Classify.Blame, Encode())).ConfigureAwait(false));
+
+    public string WithAdvice(string text) => Advice.Length > 0 ? $"{text}; {Advice}" : text;
 
     /// <summary>Returns the error's type and code. The errors of verifying and decrypting quote only headers.</summary>
     private static string WithoutText(Exception error) => error switch
     {
         BadSignatureException or BadEncryptionException => error.Message,
-        DbException failure when DatabaseError.Of(failure).Code is { } code => $"{error.GetType()} {code}: {Hidden}",
+        DbException when DatabaseError.In(error) is { } failure =>
+            $"{error.GetType()} {failure.Number ?? failure.State}: {Hidden}",
         _ => $"{error.GetType()}: {Hidden}",
     };
 }

@@ -12,9 +12,6 @@ internal sealed partial class Work
         $"SELECT pg_catalog.set_config('lock_timeout', '{LockTimeoutMs}', true) "
         + $"WHERE pg_catalog.current_setting('lock_timeout')::interval NOT BETWEEN '1 ms' AND '{LockTimeoutMs} ms'";
 
-    /// <summary>MariaDB and MySQL refuse the second statement outside of a transaction.</summary>
-    private static readonly List<string> InsideOnly = ["SAVEPOINT handfast_group", "RELEASE SAVEPOINT handfast_group"];
-
     /// <summary>The unused IDs that the receive has reserved for sends.</summary>
     private Queue<string>? reservedIds;
 
@@ -41,47 +38,39 @@ internal sealed partial class Work
         return EnterAsync(stop);
     }, CancellationToken.None);
 
-    /// <summary>
-    /// Precedes each further call. At MariaDB and MySQL, a deadlock that a handler has caught has ended the adapter's
-    /// transaction, and the next call's rows would commit by themselves (P129).
-    /// </summary>
-    public async Task CheckStillOpenAsync(Func<string, Task> execute)
-    {
-        try
-        {
-            await Enclosure.RunAsync(execute, enclosure!.IsMysql ? InsideOnly : []).ConfigureAwait(false);
-        }
-        catch (Exception error) when (DatabaseError.In(error) is not { IsDisconnect: true })
-        {
-            await RejectIfMarkerIsGoneAsync(execute, execute).ConfigureAwait(false);
-            throw;
-        }
-    }
-
     /// <summary>Returns whether any database has such a limit.</summary>
     public async Task<bool> LimitLockWaitsAsync(Func<string, Task>? execute)
     {
-        if (enclosure is { IsPostgres: true })
+        if (enclosure is { Enlisted.IsPostgres: true })
         {
             await execute!(LimitLockWaits).ConfigureAwait(false);
         }
-        foreach (var database in databases.OfType<PostgresBranch>())
+        foreach (var database in databases.Where(each => each.Enlisted.IsPostgres))
         {
             await database.ExecuteAsync(LimitLockWaits).ConfigureAwait(false);
         }
-        return enclosure is { IsPostgres: true } || databases.Exists(each => each is PostgresBranch);
+        return Resources.Exists(each => each.IsPostgres);
     }
 
     /// <summary>
-    /// Does the job of <see cref="CheckStillOpenAsync"/> for other databases, once a group has failed. An absent marker
-    /// proves nothing if the failure itself can have ended the transaction, as a deadlock does at SQL Server. A handler
-    /// may report that as a retry.
+    /// Follows the failure of a group, whose rows have committed by themselves if an earlier call has ended the
+    /// adapter's transaction (P129). At MariaDB and MySQL, the script prevents that. An absent marker proves nothing if
+    /// the failure itself can have ended the transaction, as a deadlock does at SQL Server. A handler may report that
+    /// as a retry.
     /// </summary>
-    public Task RejectIfCallHasEndedAsync(Func<string, Task> execute, Exception failure) =>
-        !enclosure!.IsMysql && DatabaseError.In(failure) is null or { IsOfData: true, Dialect: Dialect.Postgres }
-        && cancellation is null && !Verdict.Causes(failure).OfType<RetryAfterException>().Any()
-            ? RejectIfMarkerIsGoneAsync(execute, execute)
-            : Task.CompletedTask;
+    public async Task RejectIfCallHasEndedAsync(Func<string, Task> execute, Exception failure)
+    {
+        if (enclosure!.Enlisted.IsMysql || cancellation is not null
+            || Verdict.Causes(failure).OfType<RetryAfterException>().Any())
+        {
+            return;
+        }
+        if (DatabaseError.In(failure) is not { } error || (error.Database == "postgres"
+            && (await ClassifyAsync(failure).ConfigureAwait(false)).Blame == Blame.Message))
+        {
+            await RejectIfMarkerIsGoneAsync(execute, execute).ConfigureAwait(false);
+        }
+    }
 
     private void BeginGroup(Fields received) =>
         (IsGroup, reservedIds) = (true, new(SendResult.Expand(

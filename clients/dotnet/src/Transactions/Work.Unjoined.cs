@@ -17,8 +17,7 @@ internal sealed partial class Work
     {
         if (Receiving.Value?.TryGetTarget(out var receiver) == true
             && receiver is { isOver: false, batchSizes.Count: > 0 }
-            && !receiver.databases.Select(each => each.Name).Append(receiver.enclosure?.Resource ?? "")
-                .Contains(resource, StringComparer.OrdinalIgnoreCase)
+            && !receiver.Resources.Exists(each => each.Name.Equals(resource, StringComparison.OrdinalIgnoreCase))
             && ScopeCheck.IsSuppressed() != true)
         {
             throw new InvalidOperationException($"a transaction has received a message and has not joined {resource}, "

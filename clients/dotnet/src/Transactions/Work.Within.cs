@@ -11,12 +11,56 @@ internal sealed partial class Work
 
     private Enclosure? enclosure;
 
+    /// <summary>Runs a statement in the transaction of a worker's adapter, until the adapter's callback ends.</summary>
+    private Func<string, Task>? inAdapter;
+    private Task abort = Task.CompletedTask;
+
     /// <summary>Whether the framework's commit may decide, even after the transaction's timeout.</summary>
     public bool IsPrepared => enclosure?.Prepare is not null;
 
     private string EndedEarly => $"the transaction at {enclosure!.Resource} has ended before Handfast could prepare";
 
     public void NoteAdapterReturned() => enclosure!.HasAdapterReturned = true;
+
+    /// <summary>Works in the transaction of a worker's adapter, which gets the script's guards and limits.</summary>
+    public async Task WithinAdapterAsync(
+        string resource, Func<string, Task> execute, Func<Task> body, CancellationToken token)
+    {
+        (var isFirst, inAdapter) = (enclosure is null, execute);
+        try
+        {
+            await WithinAsync(resource, execute, () => HandfastClient.WithResultAsync(body()), token)
+                .ConfigureAwait(false);
+        }
+        catch (Exception) when (isFirst && enclosure is { Enlisted: var enlisted })
+        {
+            await StopAbortsAsync().ConfigureAwait(false);
+            await enlisted.UndoAsync(execute).ConfigureAwait(false);
+            if ((await enlisted.TryEachAsync(Wire.Script.RollBack, execute).ConfigureAwait(false)).Count > 0)
+            {
+                await enlisted.TryEachAsync(Wire.Script.Abort, execute).ConfigureAwait(false);
+            }
+            throw;
+        }
+        finally
+        {
+            await StopAbortsAsync().ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>
+    /// Follows the cancellation at a timeout, and ends the adapter's session, so that the handler stores nothing later.
+    /// A driver delays or refuses that while the handler runs a statement, which the database's own limit then ends.
+    /// </summary>
+    public Task AbortAdapterAsync()
+    {
+        lock (turns)
+        {
+            return inAdapter is { } execute && cancellation is not null && enclosure is { IsOpened: true } open
+                ? abort = Task.Run(() => open.Enlisted.TryEachAsync(Wire.Script.Abort, execute))
+                : Task.CompletedTask;
+        }
+    }
 
     public async Task<T> WithinAsync<T>(
         string resource, Func<string, Task> execute, Func<Task<T>> body, CancellationToken token, Anchor? anchor = null)
@@ -29,7 +73,7 @@ internal sealed partial class Work
             {
                 result = await body().ConfigureAwait(false);
             }
-            catch (Exception error) when (enclosure!.IsMysql && Verdict.Causes(error).Any(SuggestsEnd))
+            catch (Exception error) when (enclosure!.Enlisted.IsMysql && Verdict.Causes(error).Any(SuggestsEnd))
             {
                 if (await HasNoTransactionAsync(execute).ConfigureAwait(false))
                 {
@@ -41,7 +85,7 @@ internal sealed partial class Work
         await PrepareAsync(execute, execute, anchor).ConfigureAwait(false);
         return result;
 
-        Task Open(Enlisted enlisted) => anchor?.OpenAsync(enlisted) ?? Enclosure.RunAsync(execute, enlisted.OpeningSql);
+        Task Open(Enlisted enlisted) => anchor?.OpenAsync(enlisted) ?? enlisted.OpenAsync(execute);
     }
 
     /// <summary>The same as the whole transaction, whose end waits for no outcome.</summary>
@@ -122,7 +166,8 @@ internal sealed partial class Work
             await RejectIfMarkerIsGoneAsync(execute, probe).ConfigureAwait(false);
             throw;
         }
-        await CloseAsync(execute, probe, anchor?.Closing(closing) ?? closing).ConfigureAwait(false);
+        closing = [.. anchor?.Closing(closing) ?? closing, .. enclosure!.Enlisted.Statements(Wire.Script.Commit)];
+        await CloseAsync(execute, probe, closing).ConfigureAwait(false);
         await InLastTurnAsync(() =>
         {
             CheckUsable();
@@ -169,19 +214,33 @@ internal sealed partial class Work
         {
             await Enclosure.RunAsync(execute, closing).ConfigureAwait(false);
         }
-        catch (Exception error) when (!enclosure!.Enlisted.NeedsClosing || DatabaseError.In(error) is { IsOutage: true }
-            || Verdict.Causes(error).Any(each => each is OperationCanceledException or TimeoutException))
-        {
-            // The server has found the marker row open after the body, so all of the body was in its transaction.
-            enclosure.Verdict = Verdict.Of(error, [], 0, hasCiphertext);
-            var text = $"a statement at {enclosure.Resource} has failed after the prepare: {error.Message}";
-            throw new RolledBackException(text, Id, Verdict.IsOutage(error), error);
-        }
         catch (Exception error)
         {
-            throw await MarkerAbsentAsync(probe, error).ConfigureAwait(false);
+            var verdict = await ClassifyAsync(error).ConfigureAwait(false);
+            if (enclosure!.Enlisted.NeedsClosing && !verdict.IsPassing
+                && !Verdict.Causes(error).Any(each => each is OperationCanceledException or TimeoutException))
+            {
+                throw await MarkerAbsentAsync(probe, error).ConfigureAwait(false);
+            }
+            // The server has found the marker row open after the body, so all of the body was in its transaction.
+            enclosure.Verdict = verdict.OfOwnStatement();
+            var text = $"a statement at {enclosure.Resource} has failed after the prepare: {error.Message}";
+            throw new RolledBackException(text, Id, verdict.IsPassing, error);
         }
     }
+
+    /// <summary>The adapter may give its connection to other work next.</summary>
+    private Task StopAbortsAsync()
+    {
+        lock (turns)
+        {
+            inAdapter = null;
+            return abort;
+        }
+    }
+
+    private Task<Verdict> ClassifyAsync(Exception error) =>
+        enclosure!.Enlisted.ClassifyAsync(error, Step.Work, hasCiphertext);
 
     private async Task<Enlisted> EncloseAsync(string resource, Anchor? anchor, CancellationToken stop)
     {
@@ -215,17 +274,23 @@ internal sealed partial class Work
         try
         {
             // The closing SQL's violation of a constraint may have aborted the transaction, and the probe with it.
-            if (DatabaseError.In(cause) is not { IsOfData: true })
+            if (DatabaseError.In(cause)?.HasState("23") != true)
             {
                 await probe(enclosure!.Probe).ConfigureAwait(false);
             }
         }
+        catch (InvalidOperationException error)
+            when (inAdapter is not null && cancellation is null && DatabaseError.In(error) is null)
+        {
+            // The driver refuses commands in a transaction that the handler has ended.
+        }
         catch (Exception error)
         {
             // The server takes a rollback without blame as a rejection here.
-            var verdict = Verdict.Of(error, [], 0, hasCiphertext);
-            enclosure!.Verdict = verdict.Blame == Blame.None ? new(Blame.Unknown, EndedEarly) : verdict;
-            return new($"{EndedEarly}: {error.Message}", Id, Verdict.IsOutage(error), error);
+            var verdict = await ClassifyAsync(error).ConfigureAwait(false);
+            enclosure!.Verdict =
+                verdict.Blame == Blame.None ? new(Blame.Unknown, EndedEarly) : verdict.OfOwnStatement();
+            return new($"{EndedEarly}: {error.Message}", Id, verdict.IsPassing, error);
         }
         return Reject(cause);
     }

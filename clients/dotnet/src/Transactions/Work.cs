@@ -78,7 +78,7 @@ internal sealed partial class Work(
     /// <summary>What the end has found, or null before it.</summary>
     public Outcome? Outcome { get; private set; }
 
-    /// <summary>The blame that the end has reported to the server, or null if it has requested no rollback.</summary>
+    /// <summary>The verdict on the failure that the end has reported to the server, or null.</summary>
     public Verdict? Reported { get; private set; }
 
     /// <summary>Whether a worker runs it. Any cancellation but the worker's then counts against it.</summary>
@@ -92,9 +92,12 @@ internal sealed partial class Work(
 
     /// <summary>Whether it has messages or a database transaction that its timeout does not release.</summary>
     public bool KeepsLocks =>
-        !isOver && (isHeld || enclosure is not null || databases.Exists(each => each is SqliteBranch));
+        !isOver && (isHeld || enclosure is not null || databases.Exists(each => each.Enlisted.IsSqlite));
 
     public long Left => Math.Max(0, deadline - Clock.Now);
+
+    private List<Enlisted> Resources =>
+        [.. databases.Select(each => each.Enlisted).Append(enclosure?.Enlisted).OfType<Enlisted>()];
 
     private long WaitsEnd => deadline - Math.Min(WaitMargin, Left / 2);
 
@@ -213,23 +216,26 @@ internal sealed partial class Work(
         {
             var (to, named) = await BeginAsync(remote, stop).ConfigureAwait(false);
             await FlushOrderedAsync().ConfigureAwait(false);
-            var mayBeRefused = !IsGroup && ask != Ask.SendReply;
+            var mayBeRefused = !IsGroup && ask == Ask.CancelMessage;
             var request = await WatchAsync(call, build(to), mayBeRefused).ConfigureAwait(false);
             return await WatchAsync(call, to.AskAsync(ask, request.Message(transaction, named)), mayBeRefused)
                 .ConfigureAwait(false);
         }, token);
 
     public Task<DbTransaction> JoinAsync(
-        string resource, DbConnection connection, string? isolation, bool isGuarded, CancellationToken token) =>
+        string resource, DbConnection connection, string? level, CancellationToken token, bool isOfWorker = false) =>
         InTurnAsync(async stop =>
         {
             var enlisted =
                 await EnlistAtCoordinatorAsync(resource, Wire.EnlistMarker.Joined, stop).ConfigureAwait(false);
-            var join = databases.Exists(each => each.Name == enlisted.Name)
-                ? throw Fail(
-                    $"joining {resource}", JoinException.Misuse($"{resource} has joined the transaction already"))
-                : DatabaseBranch.JoinAsync(enlisted with { Isolation = isolation, IsGuarded = isGuarded }, connection);
-            var branch = await MustSucceedAsync($"joining {resource}", join).ConfigureAwait(false);
+            var branch = new DatabaseBranch(enlisted, connection, isOfWorker);
+            var call = $"joining {resource}";
+            var join = !enlisted.Answer.Has(Wire.Enlisted.Script)
+                ? throw Fail(call, enlisted.IsNoKindFor(nameof(JoinAsync)))
+                : databases.Exists(each => each.Name == enlisted.Name)
+                ? throw Fail(call, JoinException.Misuse($"{resource} has joined the transaction already"))
+                : branch.JoinAsync(level);
+            await MustSucceedAsync(call, HandfastClient.WithResultAsync(join)).ConfigureAwait(false);
             databases.Add(branch);
             return branch.Transaction;
         }, token);
@@ -240,7 +246,7 @@ internal sealed partial class Work(
             var enlisted = await EnlistAtCoordinatorAsync(resource, Wire.EnlistMarker.Last, stop).ConfigureAwait(false);
             isShared = true;
             return enlisted.Kind == "participant"
-                ? enlisted.BranchName
+                ? $"handfast:{Id}:{enlisted.Name}"
                 : throw Fail($"enlisting {resource}", enlisted.IsNoKindFor(nameof(EnlistAsync)));
         }, token);
 
@@ -455,15 +461,17 @@ internal sealed partial class Work(
         string resource, int marker, CancellationToken stop, Anchor? anchor = null)
     {
         var (own, _) = await BeginAsync(null, stop).ConfigureAwait(false);
+        var isOfAdapter = inAdapter is not null && marker == Wire.EnlistMarker.Within;
         var request = new Proto().Text(Wire.Enlist.Gtrid, Id).Text(Wire.Enlist.Resource, resource)
             .Number(Wire.Enlist.Dependent, dependent)
-            .Number(Wire.Enlist.Marker, marker)
+            .Number(Wire.Enlist.Marker, marker).Flag(Wire.Enlist.Script, true)
+            .Number(Wire.Enlist.LimitMs, isOfAdapter ? Math.Max(1, Left) : 0)
             .Message(Wire.Enlist.Anchor, anchor?.Encode());
         try
         {
             var enlist = own.AskUntilAsync(Ask.Enlist, request, Math.Max(WaitMargin, WaitsEnd - Clock.Now), stop);
             return await MayBeRefusedAsync($"joining {resource}", enlist).ConfigureAwait(false) is { } answer
-                ? new(answer, Id!, deadline)
+                ? new(answer, own, Id!, deadline)
                 : throw Fail($"joining {resource}", stop.IsCancellationRequested
                     ? new OperationCanceledException(stop)
                     : new JoinException($"{resource} takes no more transactions for now", isRetryable: true));
@@ -509,26 +517,35 @@ internal sealed partial class Work(
         FailIfSendWasRefused();
         // A framework's later errors, such as a refused commit, only follow from the first one.
         var error = (enclosure is null ? given ?? fault?.Error : fault?.Error ?? given) ?? lastFailure;
-        if ((Verdict.RequestedBy(given) ?? Verdict.RequestedBy(error)) is { } requested)
+        if (Verdict.RequestedBy(given) is not null)
         {
-            return requested;
+            error = given;
         }
-        if (refusedResource is not null && Verdict.Causes(error).Contains(refusedResource))
+        else if (refusedResource is not null && Verdict.Causes(error).Contains(refusedResource))
         {
             return new(Verdict.Outage, refusedResource.Message);
         }
-        var verdict = Verdict.Of(error, databases, receivedBytes, hasCiphertext, enclosure, IsOfWorker);
-        // The errors of Handfast's own statements tell nothing about the messages.
-        return enclosure is { IsOpened: false } || Verdict.Causes(error).OfType<JoinException>().Any()
-            ? verdict
-            : verdict with { Facts = Facts.Of(error, databases, receivedBytes, hasCiphertext, enclosure) };
+        return Describe(error, enclosure is { IsOpened: false } ? Step.Open : Step.Work);
+    }
+
+    private Verdict Describe(Exception? error, Step step)
+    {
+        // A database drops the connection at a statement that is too large, and escaping can double a body.
+        var losses = databases.Where(each => each.IsLost).Select(each => new Proto()
+            .Number(
+                Wire.DatabaseError.Condition,
+                each.Enlisted.Script.Number(Wire.Script.StatementBytesMax) is > 0 and var max && 2 * receivedBytes > max
+                    ? Wire.DatabaseErrorCondition.Oversized
+                    : Wire.DatabaseErrorCondition.Connection)
+            .Text(Wire.DatabaseError.Resource, each.Name));
+        return Verdict.Of(error, step, Resources, [.. losses], hasCiphertext, IsOfWorker);
     }
 
     private Ending NewEnding()
     {
         databases.ForEach(database => database.StopTimer());
         var hasBatch = batchSizes.Values.Any(size => size > 1);
-        return new(session, Id, databases, remotes, enclosure, hasBatch, isShared, hasCiphertext)
+        return new(session, Id, databases, remotes, enclosure, hasBatch, isShared, Describe)
         {
             IsBlameless = IsGroup && cancellation?.Blame != Blame.Unknown,
         };
@@ -560,7 +577,7 @@ internal sealed partial class Work(
         catch (RolledBackException error)
         {
             steps.LimitRetry(error);
-            if (isHeld && steps.Reported is null)
+            if (isHeld && !steps.HasRequestedRollback)
             {
                 // A commit after the timeout does not release the messages.
                 await session!.AskOrCloseAsync(Ask.Rollback, new Proto().Text(Wire.Rollback.Gtrid, Id))

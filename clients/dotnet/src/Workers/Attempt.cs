@@ -20,6 +20,9 @@ internal enum AttemptResult
     /// <summary>An error of the schema has counted nothing, and the server spaces the retries (P132).</summary>
     Delayed,
 
+    /// <summary>The work has lost against concurrent work, and may succeed at once.</summary>
+    Conflict,
+
     /// <summary>Nothing has counted, so the failure would recur at once.</summary>
     Outage,
 }
@@ -32,6 +35,8 @@ internal readonly record struct Attempt(AttemptResult Result, IReadOnlyList<Rece
 
     /// <summary>Whether the handler that hangs has locks which only its return or the process's end frees.</summary>
     public bool KeepsLocks { get; init; }
+
+    private Verdict? Reported { get; init; }
 
     /// <summary>Classes a transaction that has ended.</summary>
     public static Attempt Of(Work work, IReadOnlyList<ReceivedMessage> messages, Exception? error)
@@ -46,9 +51,10 @@ internal readonly record struct Attempt(AttemptResult Result, IReadOnlyList<Rece
                 verdict.IsRequested || error is null ? AttemptResult.Declined : AttemptResult.Failed,
             { IsGroup: true, Outcome.State: OutcomeState.RolledBack } => AttemptResult.Split,
             { Outcome.State: OutcomeState.RolledBack, Reported.IsDelayed: true } => AttemptResult.Delayed,
+            { Outcome.State: OutcomeState.RolledBack, Reported.IsConflict: true } => AttemptResult.Conflict,
             _ => AttemptResult.Outage,
         };
-        return new(result, messages, error);
+        return new(result, messages, error) { Reported = work.Reported };
     }
 
     /// <summary>Names the messages in the log.</summary>
@@ -64,6 +70,8 @@ internal readonly record struct Attempt(AttemptResult Result, IReadOnlyList<Rece
     {
         var subject = Subject(queue);
         var reason = Error?.Message ?? "the handler has rolled back";
+        // Handfast's own exceptions have the advice already.
+        reason = Error is HandfastException ? reason : Reported?.WithAdvice(reason) ?? reason;
         return Result switch
         {
             AttemptResult.Committed when Error is not null => $"{subject} has failed after its commit: {reason}",
@@ -71,8 +79,8 @@ internal readonly record struct Attempt(AttemptResult Result, IReadOnlyList<Rece
                 $"{subject} is {(requested.Blame == Blame.Reject ? "rejected" : "delayed")}: {requested.Reason}",
             AttemptResult.Split => $"{subject} is repeated singly: {reason}",
             AttemptResult.Failed => $"{subject} has failed: {reason}",
-            AttemptResult.Declined or AttemptResult.Delayed or AttemptResult.Outage => $"{subject}: {reason}",
-            _ => null,
+            AttemptResult.Empty or AttemptResult.Committed => null,
+            _ => $"{subject}: {reason}",
         };
     }
 }

@@ -33,10 +33,6 @@ internal sealed class Group(Handler handler, Work work, IReadOnlyList<ReceivedMe
         {
             for (; returned < messages.Count; returned++)
             {
-                if (returned > 0 && execute is not null)
-                {
-                    await work.CheckStillOpenAsync(execute).ConfigureAwait(false);
-                }
                 if (tookMs > handler.GroupSize!.WorkMaxMs)
                 {
                     throw new HandfastException($"{returned} of its calls have taken {tookMs} ms", isRetryable: true);

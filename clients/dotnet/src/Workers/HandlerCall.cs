@@ -54,6 +54,8 @@ internal sealed class HandlerCall(
         }
         // Nobody would read the response after the consumer has gone on.
         MayReportAhead = false;
+        work.Cancel(handler.TimedOut(), Blame.Unknown);
+        await work.AbortAdapterAsync().EndsWithinAsync(ReactionMs, default).ConfigureAwait(false);
         Cancel(handler.TimedOut(), Blame.Unknown);
         // A commit has time limits of its own.
         await Task.WhenAny(commit ?? Task.CompletedTask).ConfigureAwait(false);

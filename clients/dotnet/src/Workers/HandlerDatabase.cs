@@ -65,9 +65,7 @@ public static class HandlerDatabase
     /// Creates a new connection, as <c>DbDataSource.CreateConnection</c> does. The worker opens one for each unit of
     /// concurrency, and replaces it after a failure.
     /// </param>
-    /// <param name="isolation">
-    /// Read committed, repeatable read or serializable. With a level, PostgreSQL also refuses a commit by the handler.
-    /// </param>
+    /// <param name="isolation">Read committed, repeatable read or serializable.</param>
     public static HandlerDatabase<DbTransaction> Join(
         string resource, Func<DbConnection> connect, IsolationLevel? isolation = null)
     {
@@ -91,7 +89,7 @@ public static class HandlerDatabase
             {
                 var connection = delivery.Connections[resource];
                 joined[resource] = await delivery.Transaction.Work
-                    .JoinAsync(resource, connection, level, level is not null, delivery.Cancellation)
+                    .JoinAsync(resource, connection, level, delivery.Cancellation, isOfWorker: true)
                     .ConfigureAwait(false);
             }
             await delivery.CallEachAsync(messages => handler(messages, joined)).ConfigureAwait(false);
@@ -118,11 +116,10 @@ public static class HandlerDatabase
         try
         {
             await adapter((database, execute, flush) => within = delivery.Transaction.Work
-                .WithinAsync(
+                .WithinAdapterAsync(
                     resource,
                     Check.NotNull(execute, nameof(execute)),
-                    () => HandfastClient.WithResultAsync(
-                        delivery.CallEachAsync(messages => HandleAsync(messages, database, flush), execute)),
+                    () => delivery.CallEachAsync(messages => HandleAsync(messages, database, flush), execute),
                     delivery.Cancellation))
                 .ConfigureAwait(false);
         }

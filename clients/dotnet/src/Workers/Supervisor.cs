@@ -181,7 +181,7 @@ internal sealed class Supervisor(
         }
         var level = attempt.Result switch
         {
-            AttemptResult.Split => TraceLevel.Info,
+            AttemptResult.Split or AttemptResult.Conflict => TraceLevel.Info,
             AttemptResult.Declined when Verdict.Causes(attempt.Error).OfType<RetryAfterException>().Any() =>
                 TraceLevel.Info,
             AttemptResult.Declined or AttemptResult.Delayed => TraceLevel.Warning,

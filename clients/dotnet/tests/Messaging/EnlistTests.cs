@@ -58,7 +58,7 @@ internal static class EnlistTests
         {
             foreach (var ledger in Databases())
             {
-                var (orders, isEnded) = (NewQueue("a"), ledger == TestDatabase.Postgres);
+                var (orders, isEnded) = (NewQueue("a"), !ledger.IsSqlite);
                 using (new TransactionScope())
                 {
                     orders.Receive(Automatic);
@@ -85,7 +85,7 @@ internal static class EnlistTests
     }
 
     [Test]
-    public static void AFailedInnerScopeReturnsTheMessageAndEndsTheSessionAtPostgres()
+    public static void AFailedInnerScopeReturnsTheMessageAndEndsTheSession()
     {
         foreach (var ledger in Databases())
         {
@@ -97,7 +97,7 @@ internal static class EnlistTests
                 connection.Open();
                 Ambient.Enlist(ledger.Name, connection);
                 new TransactionScope().Dispose();
-                if (ledger == TestDatabase.Postgres)
+                if (!ledger.IsSqlite)
                 {
                     Assert.Throws<Exception>(() => connection.Execute("insert into booking values ('late')"));
                 }
@@ -218,7 +218,7 @@ internal static class EnlistTests
             Assert.Equal(enlisted == 0, warnings.Contains("a second connection or another enlistment"));
             Assert.Equal(("a", 1, ""), (orders.Texts(), orders.Stored().Abandoned, Rows(ledger)));
             using var plain = ledger.Open();
-            Assert.Equal("0", Blocking.Run(() => new Sql(plain).ValueAsync("select count(*) from pg_prepared_xacts")));
+            Assert.Equal("0", new Sql(plain).Value("select count(*) from pg_prepared_xacts"));
         }
     }
 
@@ -242,6 +242,20 @@ internal static class EnlistTests
             Assert.Throws<TransactionAbortedException>(scope.Dispose);
             Assert.Equal(isHidden ? "" : "a", orders.Texts());
         }
+    }
+
+    [Test]
+    public static void PostgresRefusesTheProgramsOwnCommit()
+    {
+        if (TestDatabase.Postgres is not { } ledger)
+        {
+            return;
+        }
+        using var scope = new TransactionScope();
+        Enlist(ledger);
+        Execute(ledger, "insert into booking values ('never')");
+        Assert.Throws<DbException>(() => Execute(ledger, "commit"));
+        Assert.Equal("", Rows(ledger));
     }
 
     [Test]

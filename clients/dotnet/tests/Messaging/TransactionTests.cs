@@ -412,7 +412,7 @@ internal static class TransactionTests
     }
 
     [Test]
-    public static void IfTheProgramCommitsItsRowsStayAndItsMessageIsNotConsumed()
+    public static void IfTheProgramCommitsPastItsDriverItsRowsStayAndItsMessageIsNotConsumed()
     {
         var (orders, ledger) = (NewQueue("a"), TestDatabase.Sqlite());
         using var connection = new EnlistingConnection(ledger);

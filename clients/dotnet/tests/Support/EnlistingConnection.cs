@@ -123,7 +123,7 @@ internal sealed class EnlistingConnection(TestDatabase database) : DbConnection,
             ISinglePhaseNotification single => scope.EnlistVolatile(single, EnlistmentOptions.None),
             var plain => scope.EnlistVolatile(plain, EnlistmentOptions.None),
         };
-        opened.Execute(database.Url.StartsWith("sqlite:", StringComparison.Ordinal) ? "begin immediate" : "begin");
+        opened.Execute(database.IsSqlite ? "begin immediate" : "begin");
         return branches[^1];
     }
 

@@ -7,12 +7,11 @@ internal sealed class RunningWorker : IAsyncDisposable
 {
     private readonly CancellationTokenSource stop = new();
     private readonly ConcurrentQueue<string> log = new();
-    private readonly HandfastWorker worker;
-    private Task running;
+    private readonly Task running;
 
     public RunningWorker(Action<HandfastWorker> configure)
     {
-        worker = new HandfastWorker(TestServer.Shared.Client)
+        var worker = new HandfastWorker(TestServer.Shared.Client)
         {
             Log = (level, text, _) => log.Enqueue($"{level}: {text}"),
         };
@@ -32,12 +31,6 @@ internal sealed class RunningWorker : IAsyncDisposable
             throw new AssertionException($"no line has {string.Join(" and ", parts)}:\n{string.Join('\n', log)}");
         }
     }
-
-    /// <summary>Waits for the error that ends the worker.</summary>
-    public Task<HandfastException> FailsAsync() =>
-        Assert.ThrowsAsync<HandfastException>(() => running.WaitAsync(Assert.Patience));
-
-    public void Restart() => running = worker.RunAsync(stop.Token);
 
     public async ValueTask DisposeAsync()
     {

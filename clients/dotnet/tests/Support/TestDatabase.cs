@@ -59,6 +59,8 @@ internal sealed record TestDatabase(string Name, string Url)
     public static TestDatabase Sqlite(TestServer server) =>
         Register(server, $"sqlite:{server.Directory}/{Guid.NewGuid():N}.db");
 
+    public bool IsSqlite => Url.StartsWith("sqlite:", StringComparison.Ordinal);
+
     public DbConnection Open() => Drivers.Open(Url);
 
     public HandlerDatabase<DbTransaction> Within() => HandlerDatabase.Within<DbTransaction>(Name, AdaptAsync);
@@ -75,8 +77,10 @@ internal sealed record TestDatabase(string Name, string Url)
     public string[] Bodies()
     {
         using var connection = Open();
-        var rows = Blocking.Run(() => new Sql(connection).RowsAsync("select body from booking order by body"));
-        return [.. rows.Select(row => row[0]!)];
+        using var query = connection.CreateCommand();
+        query.CommandText = "select body from booking order by body";
+        using var rows = query.ExecuteReader();
+        return [.. rows.Cast<DbDataRecord>().Select(row => row.GetString(0))];
     }
 
     private static TestDatabase? Named(string variable) =>

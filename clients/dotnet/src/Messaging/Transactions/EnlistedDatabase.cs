@@ -16,8 +16,7 @@ internal sealed class EnlistedDatabase(string resource, DbConnection connection,
 
     /// <summary>A closed copy of the connection, which the program may dispose of before the prepare.</summary>
     private DbConnection? spare;
-    private bool isOdbc;
-    private bool isMysql;
+    private Enlisted? enlisted;
     private string? backend;
     private SessionFence? fence;
 
@@ -26,17 +25,13 @@ internal sealed class EnlistedDatabase(string resource, DbConnection connection,
 
     public string Resource => resource;
 
-    /// <summary>
-    /// Whether a session in use can be ended. At MariaDB and MySQL, MySqlConnector's rollback would then throw on the
-    /// timer's thread, which ends the process.
-    /// </summary>
-    public bool CanEndSession => backend is not null;
+    /// <summary>Whether a rollback can end a session that is in use.</summary>
+    public bool CanEndSession => enlisted is { IsPostgres: true } or { IsMysql: true };
 
     /// <summary>Adds the reason and the remedy to PostgreSQL's refusal of Npgsql's two-phase commit.</summary>
     public Exception Explain(Exception cause)
     {
-        if (cause is not DbException failure || !DatabaseError.Of(failure).Is(Dialect.Postgres, ["0A000"])
-            || !failure.Message.Contains("LISTEN"))
+        if (DatabaseError.In(cause) is not { State: "0A000" } || !cause.Message.Contains("LISTEN"))
         {
             return cause;
         }
@@ -49,10 +44,10 @@ internal sealed class EnlistedDatabase(string resource, DbConnection connection,
     }
 
     /// <summary>Inserts the marker row in the driver's transaction.</summary>
-    public async Task OpenAsync(Enlisted enlisted)
+    public async Task OpenAsync(Enlisted opened)
     {
-        (isOdbc, isMysql) = (enlisted.IsOdbc, enlisted.Kind == "mysql-marker");
-        if (isOdbc && enlisted.NeedsClosing)
+        enlisted = opened;
+        if (enlisted.IsOdbc && enlisted.NeedsClosing)
         {
             throw CannotClose();
         }
@@ -66,7 +61,7 @@ internal sealed class EnlistedDatabase(string resource, DbConnection connection,
             spare = (connection as ICloneable)?.Clone() as DbConnection;
             spare?.Close();
         }
-        var (sql, isClosed) = (new Sql(connection), connection.State == ConnectionState.Closed);
+        var (sql, isClosed) = (new Sql(connection, enlisted.Database), connection.State == ConnectionState.Closed);
         if (isClosed)
         {
             connection.Open();
@@ -79,8 +74,12 @@ internal sealed class EnlistedDatabase(string resource, DbConnection connection,
         {
             throw Refuse(TooLate, error);
         }
-        catch (DbException error) when (!DatabaseError.Of(error).IsOutage)
+        catch (DbException error)
         {
+            if ((await enlisted.ClassifyAsync(error, Step.Open).ConfigureAwait(false)).IsRetryable)
+            {
+                throw;
+            }
             throw Refuse($"is not in the scope's transaction at that database ({error.Message}); {Remedy}", error);
         }
         finally
@@ -108,18 +107,21 @@ internal sealed class EnlistedDatabase(string resource, DbConnection connection,
         }
         if (Interlocked.Exchange(ref spare, null) is not { } copy)
         {
-            return false;
+            return enlisted!.IsMysql;
         }
-        var applied = new SessionFence(copy, transaction, backend);
+        var applied = new SessionFence(copy, transaction, backend, enlisted!.IsMysql);
         var isFenced = applied.TryApply(mayBeIdle: !new Sql(connection).IsOpen);
         fence = applied;
-        return isFenced;
+        return isFenced || enlisted.IsMysql;
     }
 
-    /// <summary>Takes a closing statement. Only those of the built-in kinds are known to be dispensable.</summary>
-    /// <remarks>At MySQL it fails at a copy of the database (P161), so it runs if the session is free.</remarks>
+    /// <summary>Runs a closing statement if the session is free. Otherwise a guard refuses the commit.</summary>
+    /// <remarks>SQLite's only repeats the check of the marker row, which the server makes after the commit.</remarks>
     public Task CloseAsync(string statement) =>
-        isOdbc ? throw CannotClose() : isMysql ? ProbeAsync(statement) : Task.CompletedTask;
+        enlisted!.IsOdbc ? throw CannotClose() : enlisted.IsSqlite ? Task.CompletedTask : ProbeAsync(statement);
+
+    /// <summary>Follows the prepare, and keeps the commit from ending the session.</summary>
+    public Task KeepSessionAsync() => enlisted!.IsMysql ? ProbeAsync(SessionFence.KeepSession) : Task.CompletedTask;
 
     /// <summary>Runs a statement in the scope's session, during the prepare.</summary>
     /// <remarks>It throws only if the scope or its session has failed. A busy session may have stored rows.</remarks>
@@ -160,8 +162,7 @@ internal sealed class EnlistedDatabase(string resource, DbConnection connection,
         {
             await sql.ExecuteAsync(statement).ConfigureAwait(false);
         }
-        catch (Exception error) when (sql.IsOpen
-            && (error is InvalidOperationException || DatabaseError.In(error) is { IsOutOfTurn: true }))
+        catch (Exception error) when (sql.IsOpen && DatabaseError.IsOutOfTurn(error))
         {
             // The program has left a reader open. A driver may throw the same type for a connection that it has lost.
         }
@@ -179,36 +180,30 @@ internal sealed class EnlistedDatabase(string resource, DbConnection connection,
             copy?.Open();
             return copy;
         }
-        catch (Exception error) when (!isOdbc || error is not DbException)
+        catch (Exception error) when (!enlisted!.IsOdbc || error is not DbException)
         {
             return null;
         }
     }
 
-    private async Task RunAsync(Sql sql, Enlisted enlisted)
+    private async Task RunAsync(Sql sql, Enlisted opened)
     {
         // Only at SQLite would the opening statements succeed outside of a transaction.
-        if (enlisted.Kind == "sqlite-marker" && await SqliteBranch.ReopenAsync(sql).ConfigureAwait(false))
+        if (opened.IsSqlite
+            && await Tasks.FailureOfAsync(() => sql.RequireIdleAsync(null)).ConfigureAwait(false) is null)
         {
-            await sql.ExecuteAsync("ROLLBACK").ConfigureAwait(false);
             throw Refuse($"is not in the scope's transaction; {Remedy}, or use Ambient.Join if the driver cannot");
         }
-        foreach (var statement in enlisted.OpeningSql)
+        await opened.ApplySettingsAsync(sql.ExecuteAsync).ConfigureAwait(false);
+        await sql.RunAsync(opened.OpeningSql).ConfigureAwait(false);
+        if (opened.IsPostgres)
         {
-            await sql.ExecuteAsync(statement).ConfigureAwait(false);
-        }
-        foreach (var statement in enlisted.OpeningSql)
-        {
-            // No connection may be free for the closing statements, so PostgreSQL's guard is removed now. The insert
-            // of the marker row fails without it.
             // LISTEN makes it refuse PREPARE TRANSACTION, with which Npgsql would commit two sessions unrecoverably.
-            if (Regex.Match(statement, @"^DECLARE (\w+) CURSOR") is { Success: true } guard)
-            {
-                var name = guard.Groups[1];
-                backend = await sql
-                    .ValueAsync($"{SessionFence.FindBackend}; CLOSE {name}; LISTEN {name}; UNLISTEN {name}")
-                    .ConfigureAwait(false);
-            }
+            backend = sql.Value($"{SessionFence.FindBackend}; LISTEN handfast; UNLISTEN handfast");
+        }
+        else if (opened.IsMysql)
+        {
+            await sql.ExecuteAsync(SessionFence.EndSessionWithTransaction).ConfigureAwait(false);
         }
     }
 

@@ -120,7 +120,7 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
                 && ScopeDisposals.Watch(id, OnDisposal);
             connections.Add(connection);
             return joined[(resource, connection)] = Work.Run(
-                own => own.Work.JoinAsync(resource, connection, Isolation, isGuarded: false, CancellationToken.None));
+                own => own.Work.JoinAsync(resource, connection, Isolation, CancellationToken.None));
         }
     }
 
@@ -213,6 +213,7 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
             else if (database is not null)
             {
                 Work.Run(own => own.Work.PrepareAsync(database.CloseAsync, database.ProbeAsync));
+                Blocking.Run(database.KeepSessionAsync);
             }
             else if (wavesLeft == 0)
             {
@@ -282,7 +283,6 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
     {
         var cause = CauseOfRollback();
         var isTimeout = (cause is TimeoutException && !isAbortedInside) || ScopeDisposals.HasTimedOut(id);
-        var isDisposal = cause is null && !isAbortedInside;
         lock (ending)
         {
             if (isTimeout && !enlisted.TryFence())
@@ -291,7 +291,7 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
                     + $"{enlisted.Resource} could not be ended, so later rows may be stored; check them before you "
                     + "return this message, and give the scope more time or its receive a shorter wait");
             }
-            else if (!isTimeout && !isDisposal && enlisted.CanEndSession)
+            else if (!isTimeout && enlisted.CanEndSession)
             {
                 // A rejection would hit every message whose error passes through an inner scope.
                 enlisted.TryFence();

@@ -11,8 +11,18 @@ namespace Handfast.Messaging;
 /// <param name="copy">A closed connection with the program's settings, which this object owns.</param>
 /// <param name="transaction">The scope's transaction.</param>
 /// <param name="backend">The result of <see cref="FindBackend"/> in the session. Only PostgreSQL has one.</param>
-internal sealed class SessionFence(DbConnection copy, Transaction transaction, string? backend) : IDisposable
+/// <param name="isMysql">Whether the session has run <see cref="EndSessionWithTransaction"/>.</param>
+internal sealed class SessionFence(DbConnection copy, Transaction transaction, string? backend, bool isMysql)
+    : IDisposable
 {
+    /// <summary>
+    /// Makes MariaDB and MySQL end the session after the driver's rollback. If it ended earlier, MySqlConnector would
+    /// throw on the timer's thread, which ends the process.
+    /// </summary>
+    public const string EndSessionWithTransaction = "SET SESSION completion_type = 'RELEASE'";
+
+    public const string KeepSession = "SET SESSION completion_type = DEFAULT";
+
     /// <summary>Returns a condition for this session in <c>pg_stat_activity</c>. Process ids are reused.</summary>
     public const string FindBackend =
         "SELECT pg_catalog.format('pid = %s AND (backend_start <= pg_catalog.to_timestamp(%s)) IS NOT FALSE', "
@@ -45,6 +55,10 @@ internal sealed class SessionFence(DbConnection copy, Transaction transaction, s
         {
             Transaction.Current = transaction;
             copy.Open();
+            if (isMysql)
+            {
+                new Sql(copy).Value(KeepSession);
+            }
             return true;
         }
         catch (Exception)
@@ -72,8 +86,8 @@ internal sealed class SessionFence(DbConnection copy, Transaction transaction, s
                 // The session may be doing other work by now.
                 return false;
             }
-            Blocking.Run(() => new Sql(copy).ValueAsync(
-                $"SELECT pg_catalog.pg_terminate_backend(pid) FROM pg_catalog.pg_stat_activity WHERE {backend}"));
+            new Sql(copy).Value(
+                $"SELECT pg_catalog.pg_terminate_backend(pid) FROM pg_catalog.pg_stat_activity WHERE {backend}");
             return true;
         }
         catch (Exception error)
