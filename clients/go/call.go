@@ -45,6 +45,9 @@ type call struct {
 	givenUp chan struct{}
 }
 
+// callKey finds the call in the context of its handler.
+type callKey struct{}
+
 // enter returns the cause of a cancellation that came first.
 func (c *call) enter(next phase) error {
 	c.mutex.Lock()
@@ -101,7 +104,8 @@ func (c *call) run() {
 func (c *call) transact(ctx context.Context) (err error) {
 	defer c.worker.recoverAs(&err)
 	defer time.AfterFunc(max(c.handler.Timeout/10, poolWaitMin), c.limitConnecting).Stop()
-	if err := c.handler.run(ctx, c); errors.Is(err, errEnded) {
+	err = c.handler.run(context.WithValue(ctx, callKey{}, c), c)
+	if errors.Is(err, errEnded) || errors.Is(err, errReleased) {
 		return err
 	} else if err != nil {
 		// A cancellation comes first, because a driver may report it like an outage.
@@ -144,7 +148,12 @@ func (c *call) rollBack(failure error) error {
 		decided, err = c.tx.rollBack(report)
 		return err
 	})
-	if decided.Delayed {
+	if decided.Advice != "" {
+		failure = fmt.Errorf("%w; %s", failure, decided.Advice)
+	}
+	if decided.Conflict {
+		failure = fmt.Errorf("%w: %w", errConflict, failure)
+	} else if decided.Delayed {
 		failure = fmt.Errorf("%w: %w", errDelayed, failure)
 	} else if cmp.Or(decided.Blame, report.Blame) == "outage" {
 		failure = outage{failure}

@@ -67,7 +67,7 @@ func onceHeader(id string) http.Header { return http.Header{idempotencyHeader: {
 
 // SendWithin sends the messages if and when your open transaction db commits. resource is the name under which its
 // database is registered. After an error, roll db back. Give ctx a deadline, or a silent server holds db for 30
-// seconds.
+// seconds. It refuses the context of a handler that was not registered with this database.
 //
 // Each call takes one of the user's 500 open transactions until db ends, so pass many messages in one call.
 func (c *Client) SendWithin(ctx context.Context, resource string, db Execer, queue string, messages ...Message) error {
@@ -87,11 +87,19 @@ func (c *Client) sendWithin(
 	if len(messages) == 0 {
 		return nil
 	}
+	if running, _ := ctx.Value(callKey{}).(*call); running != nil && running.handler.resource != resource &&
+		running.done.Err() == nil {
+		return fmt.Errorf("the handler has no transaction of the database %s, so these rows would repeat with its "+
+			"message; register it with handfast.SQL or handfast.Within, and use its db", resource)
+	}
 	tx, err := c.begin(ctx, defaultTimeout)
 	if err != nil {
 		return err
 	}
-	err = tx.within(ctx, resource, db, func() error { return tx.send(ctx, header, queue, messages) })
+	e, err := tx.enlist(ctx, resource, db, url.Values{})
+	if err == nil {
+		err = e.run(ctx, func() error { return tx.send(ctx, header, queue, messages) })
+	}
 	if err != nil {
 		// The response waits for the caller's rollback. If the request is lost, the transaction times out.
 		go tx.rollBack(report{})

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -37,8 +36,6 @@ type consumerGroup struct {
 const idleReceivesMax = 2
 
 var errReplaced = errors.New("another consumer has taken this one's place")
-
-var errServerTooOld = errors.New("the server is too old to keep the order after a crash; upgrade the server")
 
 func (g *consumerGroup) start(ctx context.Context) {
 	g.goroutines.Add(1)
@@ -88,13 +85,13 @@ func (g *consumerGroup) consume(ctx context.Context) error {
 			log.Warn("messages have waited for their earlier run", "messages", ids, "error", err)
 			return errReplaced
 		case tx == nil && (isMalformed(err) || Code(err) == "NOT_HERE"), errors.Is(err, errStuck), next.failsWorker,
-			errors.Is(err, errHeldUp), errors.Is(err, errServerTooOld):
+			errors.Is(err, errHeldUp), errors.Is(err, errReleased):
 			return fmt.Errorf("the handler of %q: %w", g.handler.queue, err)
 		case ended == endingOutage:
 			log.Warn("cannot handle messages for now", "error", err)
 			sleep(ctx, next.pause)
 		case err == nil || isPostponed(err):
-		case ended == endingDelayed, errors.As(err, new(interruption)):
+		case ended == endingDelayed, errors.Is(err, errConflict), errors.As(err, new(interruption)):
 			log.Warn("messages return without a counted failure", "messages", ids, "error", err)
 		default:
 			log.Error("a handler has failed", "messages", ids, "error", err)
@@ -105,6 +102,8 @@ func (g *consumerGroup) consume(ctx context.Context) error {
 
 func endingOf(err error, hasMessages bool) ending {
 	switch {
+	case errors.Is(err, errConflict):
+		return endingDone
 	case errors.Is(err, errDelayed):
 		return endingDelayed
 	case err != nil && !hasMessages, isOutage(err):
@@ -156,9 +155,6 @@ func (g *consumerGroup) recoverOrder(ctx context.Context) error {
 	}
 	request := api.Request{Path: queuePath(g.handler.queue) + "/recover?wait=" + milliseconds(recoverWait)}
 	_, err := g.worker.client.server.Do(ctx, request, nil)
-	if Code(err) == "NOT_FOUND" && strings.HasPrefix(err.Error(), "no such endpoint") {
-		return errServerTooOld
-	}
 	// After a conflict, the transaction is another program's, without a lease. The receive reports other refusals.
 	status := api.ProblemOf(err).Status
 	if err == nil || ctx.Err() != nil || status == http.StatusConflict || status == http.StatusNotFound ||

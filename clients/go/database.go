@@ -5,7 +5,13 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"net/url"
+	"sync/atomic"
+	"time"
 )
+
+// abortTime is how long a cancelled call's statement may keep the abort of its session waiting.
+const abortTime = returnTime / 4
 
 // Execer runs SQL in an open transaction. A [*sql.Tx] is one, and so is Statement.ConnPool in a transaction of GORM.
 type Execer interface {
@@ -32,16 +38,29 @@ func SQL(resource string, pool *sql.DB, options *sql.TxOptions) Database[*sql.Tx
 		return Database[*sql.Tx]{}
 	}
 	return Within(resource, func(ctx context.Context, run func(*sql.Tx, Execer) error) error {
-		db, err := pool.BeginTx(ctx, options)
+		conn, err := pool.Conn(ctx)
+		if err != nil {
+			return err
+		}
+		defer conn.Close()
+		// A handler that hangs must not keep its place in the pool.
+		defer context.AfterFunc(ctx, func() { conn.Close() })()
+		db, err := conn.BeginTx(ctx, options)
 		if err != nil {
 			return err
 		}
 		defer db.Rollback()
-		if err := run(db, db); err != nil {
+		if err := run(db, ownTx{db, conn}); err != nil {
 			return err
 		}
 		return db.Commit()
 	})
+}
+
+// ownTx keeps its connection, even if the handler ends the transaction.
+type ownTx struct {
+	*sql.Tx
+	conn *sql.Conn
 }
 
 // Within gives a handler an ORM's transaction of the database that is registered as resource.
@@ -54,16 +73,35 @@ func Within[T any](resource string, adapter func(ctx context.Context, run func(T
 		return Database[T]{}
 	}
 	return Database[T]{resource, func(ctx context.Context, c *call, work func(T) error) error {
+		var current atomic.Pointer[enlisted]
+		// At the end of this context, database/sql returns the connection to its pool. That must follow the abort.
+		lent, release := context.WithCancel(context.WithoutCancel(ctx))
+		defer release()
+		defer context.AfterFunc(ctx, func() {
+			defer release()
+			if e := current.Load(); e != nil {
+				time.AfterFunc(abortTime, release)
+				e.abort()
+			}
+		})()
+		within := func(value T, db Execer) error {
+			e, err := c.tx.enlist(ctx, resource, db, url.Values{"limit": {milliseconds(max(time.Until(c.deadline), 1))}})
+			if err != nil {
+				return err
+			}
+			current.Store(e)
+			return e.finish(ctx, e.run(ctx, func() error { return work(value) }))
+		}
 		var failure error
 		hasRun := false
-		err := adapter(ctx, func(value T, db Execer) error {
+		err := adapter(lent, func(value T, db Execer) error {
 			if hasRun {
 				// Another run would repeat the sends.
 				failure = cmp.Or[error](failure, outage{errors.New("the adapter has called run twice")})
 			} else {
 				hasRun = true
 				if failure = c.enter(handling); failure == nil {
-					failure = c.tx.within(ctx, resource, db, func() error { return work(value) })
+					failure = within(value, db)
 				}
 			}
 			return failure
@@ -73,13 +111,4 @@ func Within[T any](resource string, adapter func(ctx context.Context, run func(T
 		}
 		return cmp.Or(failure, err)
 	}}
-}
-
-func execute(ctx context.Context, db Execer, statements ...string) error {
-	for _, statement := range statements {
-		if _, err := db.ExecContext(ctx, statement); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -49,6 +49,21 @@ func (o outage) Unwrap() error { return o.error }
 // errDelayed marks an error of the schema, whose retries the server spaces.
 var errDelayed = errors.New("the messages are delayed")
 
+// errConflict marks a deadlock or the like, after which the consumer receives again at once.
+var errConflict = errors.New("the transaction has lost a conflict")
+
+// errReleased fails the worker, because the pool's next user of that connection would commit nothing.
+var errReleased = errors.New("a handler has ended its database's transaction, and the pool has a connection without " +
+	"autocommit; remove that Commit or Rollback, and restart the process")
+
+// scriptError marks an error of the server's SQL with its step.
+type scriptError struct {
+	error
+	step string
+}
+
+func (s scriptError) Unwrap() error { return s.error }
+
 // errEnded means that the database's transaction has rolled back while the handler ran, and that later statements may
 // have committed by themselves. Another delivery would repeat them.
 var errEnded = errors.New("the database's transaction has ended early, and rows may be stored")

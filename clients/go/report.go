@@ -32,6 +32,7 @@ type databaseError struct {
 	Number    string `json:"number,omitempty"`
 	Routine   string `json:"routine,omitempty"`
 	Message   string `json:"message,omitempty"`
+	Step      string `json:"step,omitempty"`
 }
 
 // statementError is an error of pgx or lib/pq.
@@ -39,7 +40,9 @@ type statementError interface{ SQLState() string }
 
 func (c *call) reportOf(failure error) report {
 	var delay postponement
-	result := report{Blame: "unknown", Error: fmt.Sprintf("%.1000s", failure)}
+	causes := causesOf(failure, c.handler.resource)
+	causes = causes[:min(len(causes), causesMax)]
+	result := report{Blame: "unknown", Error: fmt.Sprintf("%.1000s", failure), Causes: causes}
 	switch {
 	case errors.Is(failure, errEnded):
 		result.Blame = "reject"
@@ -50,12 +53,9 @@ func (c *call) reportOf(failure error) report {
 			result.Blame = "reject"
 		}
 	case errors.As(failure, &delay):
-		return report{RetryAfter: milliseconds(time.Duration(delay))}
+		return report{RetryAfter: milliseconds(time.Duration(delay)), Causes: causes}
 	case isOutage(failure):
 		result.Blame = "outage"
-	default:
-		causes := causesOf(failure, c.handler.resource)
-		result.Causes = causes[:min(len(causes), causesMax)]
 	}
 	return result
 }
@@ -73,6 +73,11 @@ func causesOf(err error, resource string) (causes []databaseError) {
 		return []databaseError{{Database: "sqlite", Resource: resource, Number: field(err, "code"), Message: message}}
 	}
 	switch err := err.(type) {
+	case scriptError:
+		causes = causesOf(err.error, resource)
+		for index := range causes {
+			causes[index].Step = err.step
+		}
 	case statementError:
 		cause := databaseError{Resource: resource, SQLState: err.SQLState(), Message: message}
 		if cause.Routine = field(err, "Routine"); cause.Routine != "" {

@@ -4,10 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"net/http"
-	"net/url"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -78,59 +75,12 @@ func (c *Client) begin(ctx context.Context, timeout time.Duration) (*Tx, error) 
 	return &Tx{client: c, id: header.Get(transactionHeader)}, nil
 }
 
-// within runs work between the opening and the closing SQL. If it returns nil, the commit of db decides the outcome.
-func (tx *Tx) within(ctx context.Context, resource string, db Execer, work func() error) error {
-	var opening struct {
-		SQL   []string
-		Probe string
-	}
-	if err := tx.post(ctx, "/enlist?resource="+url.QueryEscape(resource), &opening); err != nil {
-		return outage{err}
-	}
-	if err := execute(ctx, db, opening.SQL...); err != nil {
-		return outage{fmt.Errorf("cannot write in an open transaction of the database %s: %w", resource, err)}
-	}
-	if err := work(); isDisconnect(err) {
-		// pgx can return the bare error of its socket. The next statement shows whose connection it was.
-		return errors.Join(err, execute(ctx, db, opening.Probe))
-	} else if err != nil {
-		return err
-	}
-	return tx.prepare(ctx, db, opening.Probe)
-}
-
-// prepare returns errEnded if the marker row is gone although db still runs statements (P129).
-func (tx *Tx) prepare(ctx context.Context, db Execer, probe string) error {
-	var closing struct{ SQL []string }
-	err := tx.post(ctx, "/prepare", &closing)
-	if Code(err) != "MARKER_ABSENT" {
-		refusal := err
-		if refusal != nil {
-			closing.SQL = api.ProblemOf(refusal).SQL
-		}
-		// A conflict says nothing about the marker row, although the probe may work after it.
-		if err = execute(ctx, db, closing.SQL...); err == nil {
-			return refusal
-		} else if isTransient(err) {
-			return err
-		}
-	}
-	// Without the marker row, the statements violate a constraint. A transaction that has only failed refuses the probe.
-	if !hasState(err, "23") {
-		if failure := execute(ctx, db, probe); failure != nil {
-			// The server reads the probe's error, which may show a copy of the database.
-			return fmt.Errorf("%w (%v)", err, failure)
-		}
-	}
-	return fmt.Errorf("%w: %w", errEnded, err)
-}
-
 func (tx *Tx) commit() error { return tx.post(context.Background(), "/commit", nil) }
 
 // rolledBack has what the server has decided from the causes of a report, if that had any.
 type rolledBack struct {
-	Blame   string
-	Delayed bool
+	Blame, Advice     string
+	Delayed, Conflict bool
 }
 
 func (tx *Tx) rollBack(failure report) (outcome rolledBack, err error) {

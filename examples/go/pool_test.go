@@ -55,7 +55,11 @@ func TestRunFailsIfAHungHandlerKeepsItsTransaction(t *testing.T) {
 	})
 	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 	defer stop()
-	wantError(t, s.worker(s.hang).Run(ctx), "restart the process")
+	wantError(t, s.worker(func(ctx context.Context, tx *handfast.Tx, db *sql.Tx) error {
+		// Otherwise PostgreSQL would end the transaction, as SQLite cannot.
+		must(t, execute("set local idle_in_transaction_session_timeout = 0")(ctx, tx, db))
+		return s.hang(ctx, tx, db)
+	}).Run(ctx), "restart the process")
 }
 
 func TestAMessageThatWaitsForThePoolReturnsUncounted(t *testing.T) {

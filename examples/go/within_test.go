@@ -35,16 +35,11 @@ func TestEventsInTheHandler(t *testing.T) {
 		"joined RetryAfter": {fail(errors.Join(handfast.RetryAfter(time.Hour))), stored{"", "orders+later", lamp}},
 		"a negative delay":  {fail(handfast.RetryAfter(-1)), returned},
 		"a swallowed error": {swallow(bad), returned},
-		"a swallowed error of a send": {func(ctx context.Context, tx *handfast.Tx, _ *sql.Tx) error {
-			_ = tx.Send(ctx, "shipments", handfast.Message{OrderKey: strings.Repeat("long", 1000)})
-			return nil
-		}, returned},
 		// After these methods, database/sql refuses all statements, so no row can follow.
 		"Commit":   {func(_ context.Context, _ *handfast.Tx, db *sql.Tx) error { return db.Commit() }, refused},
 		"Rollback": {func(_ context.Context, _ *handfast.Tx, db *sql.Tx) error { return db.Rollback() }, returned},
 
-		"a row after a refused COMMIT": {swallow("commit", later), stored{"later", "dead-letter", blamed}},
-		"a row after a ROLLBACK":       {swallow("rollback", later), stored{"later", "dead-letter", blamed}},
+		"a row after a ROLLBACK": {swallow("rollback", later), stored{"later", "dead-letter", blamed}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newShop(t, "lamp")

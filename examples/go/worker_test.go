@@ -134,19 +134,6 @@ func TestTheWorkerOutlastsTheLossOfEachRequest(t *testing.T) {
 	s.wantStored(done)
 }
 
-func TestALoneConsumerRefusesAServerWithoutRecover(t *testing.T) {
-	s := newShop(t, "lamp")
-	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
-	defer stop()
-	wantError(t, s.losing(func(r *http.Request) bool {
-		if path.Base(r.URL.Path) == "recover" {
-			r.URL.Path += "-unknown"
-		}
-		return false
-	}).worker(swallow()).Run(ctx), "upgrade the server")
-	s.wantStored(untouched)
-}
-
 func TestDrainSkipsDelaysUpToItsLimit(t *testing.T) {
 	s := newShop(t, "lamp")
 	var calls atomic.Int64

@@ -206,7 +206,7 @@ CARELESS = [
         spring="a container runs as long as its application"),
     Row("careless COMMIT",        careless.commits("try-sql commit"), ALL, dotnet=DOTNET_WRITES_ON),
     Row("careless commit method", careless.commits("try-db-commit"), ALL, dotnet=DOTNET_WRITES_ON,
-        rust="a handler only borrows its connection", go="database/sql runs no statement after Commit"),
+        rust="a handler only borrows its connection"),
     Row("careless deadlock",      careless.catches_deadlock("return"), MARIADB),
     Row("careless deadlock and error", careless.catches_deadlock("fail no such customer"), MARIADB),
     Row("careless task",          careless.writes_after_failure, ALL,

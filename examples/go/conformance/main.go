@@ -139,6 +139,12 @@ func execute(ctx context.Context, tx *handfast.Tx, db handfast.Execer, line stri
 	case "send":
 		queue, body, _ := strings.Cut(argument, " ")
 		err = tx.Send(ctx, queue, handfast.Text(body))
+	case "try-db-commit":
+		if own, isSQL := db.(*sql.Tx); isSQL {
+			_ = own.Commit()
+		} else {
+			_ = db.(pgxadapter.Execer).Tx.Commit(ctx)
+		}
 	case "try-send":
 		_, _ = execute(ctx, tx, db, "send "+argument)
 	case "within":
