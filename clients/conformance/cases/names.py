@@ -50,15 +50,11 @@ def test_another_machine_is_a_remote(hf: Handle, berlin: Handfast) -> None:
         hf.send(r"b.example.org\private$\orders", "never")
 
 
-def test_a_refused_vector_names_its_reason_and_leaves_the_transaction_usable(hf: Handle, queue: Queue) -> None:
-    tx = hf.begin()
-    tx.send(queue, "kept")
+def test_a_refused_vector_names_its_reason(hf: Handle) -> None:
     for vector in VECTORS["refused"]:
         element = f"element {vector['element']}: " if "element" in vector else ""
         with fails("invalid", retryable=False, text=re.escape(element + VECTORS["reasons"][vector["reason"]])):
-            tx.send(vector["name"], "never")
-    tx.commit()
-    assert queue.texts() == ["kept"]
+            hf.begin().send(vector["name"], "never")
 
 
 def test_a_list_sends_to_all_of_its_queues(hf: Handle, queues: Queues) -> None:

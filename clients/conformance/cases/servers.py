@@ -162,11 +162,11 @@ def test_a_lost_connection_leaves_both_or_neither(
 
 
 def test_only_a_registered_queue_manager_joins(driver: Driver, world: World) -> None:
-    tx = driver.connect(world.coordinator.url).begin()
+    hf = driver.connect(world.coordinator.url)
     with fails("refused", text="west"):
-        tx.send("orders", "never", server="west")
+        hf.begin().send("orders", "never", server="west")
     with fails("join", retryable=False, text="ledger"):
-        tx.send("orders", "never", server="ledger")
+        hf.begin().send("orders", "never", server="ledger")
 
 
 def test_another_server_at_the_registered_address_cannot_join(

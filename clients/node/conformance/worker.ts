@@ -9,15 +9,15 @@ import { Model } from "objection";
 import pg from "pg";
 import { ignore } from "../src/concurrency.js";
 import { Handfast, Reject, RetryAfter, Worker } from "../src/index.js";
-import type { ConnectionSource, HandlerTransaction, Received, RunHandler } from "../src/index.js";
+import type { ConnectionSource, HandlerTransaction, RunHandler } from "../src/index.js";
 import { groupTimes } from "../src/worker/policy.js";
 import { close, execute, open, type Connection } from "../test/databases.js";
 
 /** The commands that run a statement. */
-type Statements = Record<"sql" | "wrapped" | "bad-value", (statement: string) => PromiseLike<unknown>>;
+type Statements = Record<"sql" | "wrapped" | "bad-value" | "db-commit", (statement: string) => PromiseLike<unknown>>;
 
 const { WORKER_DATABASE: url = "", WORKER_RESOURCE: resource = "", WORKER_GRACE_MS: grace } = process.env;
-const [source, knex] = openDatabase();
+const [hf, [source, knex]] = [new Handfast(), openDatabase()];
 const inKnex = (run: RunHandler) => knex.transaction((t) => run(t, (sql) => t.raw(sql)));
 
 class Booking extends Model {
@@ -54,23 +54,45 @@ const ofDriver = (db: Connection): Statements => ({
     throw new Error("failed", { cause });
   }),
   "bad-value": () => sendBadValue(db),
+  "db-commit": async () => ("commit" in db ? db.commit() : execute(db, "commit")),
 });
 
 const ofKnex = (db: Knex.Transaction = assert.fail()): Statements => ({
   sql: (statement) => db.raw(statement),
   wrapped: (statement) => Booking.query(db).runBefore(() => db.raw(statement)),
   "bad-value": () => db.raw("select ?", [undefined as never]),
+  "db-commit": async () => db.commit(),
 });
+
+/** Knex refuses statements after its rollback. Drizzle passes them to the connection, which this does too. */
+async function likeDrizzle(db: Knex.Transaction = assert.fail()): Promise<Statements> {
+  const connection = (await (db.client as Knex.Client).acquireConnection()) as pg.Client | { promise(): Connection };
+  return ofDriver("promise" in connection ? connection.promise() : connection);
+}
+
+async function placeOrder(queue: string, body: string): Promise<void> {
+  await knex.transaction(async (t) => {
+    await t("booking").insert({ body });
+    await hf.within(resource, (sql) => t.raw(sql), (tx) => tx.send(queue, body));
+  });
+}
 
 async function runOutside(otherUrl: string, statement: string): Promise<void> {
   const db = await open(otherUrl);
   await execute(db, statement).finally(() => close(db));
 }
 
-async function obey(tx: HandlerTransaction, message: Received, statements?: Statements): Promise<void> {
+/** `spawned` runs the statements of a task that outlives the call. */
+async function obey(
+  tx: HandlerTransaction, body: string, statements?: Statements, spawned = statements,
+): Promise<void> {
   const commands: Record<string, (text: string) => unknown> = {
     ...statements,
     "try-sql": (statement) => statements?.sql(statement).then(ignore, ignore),
+    "try-db-commit": () => statements?.["db-commit"]("").then(ignore, ignore),
+    spawn: (text) => void obey(tx, text, spawned).catch(ignore),
+    within: (text) => placeOrder(...splitWord(text)),
+    "try-send": (text) => tx.send(...splitWord(text)).then(ignore, ignore),
     outside: (text) => runOutside(...splitWord(text)),
     id: () => tx.id,
     send: (text) => tx.send(...splitWord(text)).then(() => undefined),
@@ -88,7 +110,7 @@ async function obey(tx: HandlerTransaction, message: Received, statements?: Stat
   };
   const table = connect(Number(process.env.WORKER_CONTROL), "127.0.0.1").on("error", console.error);
   try {
-    table.write(`${message.text}\n`);
+    table.write(`${body}\n`);
     for await (const line of createInterface({ input: table })) {
       if (line === "return") {
         return;
@@ -112,7 +134,7 @@ function splitWord(line: string): [string, string] {
 const numberOf = (text: string | undefined): number | undefined => (text ? Number(text) : undefined);
 
 groupTimes.factor = numberOf(process.env.WORKER_GROUP_TIME_FACTOR) ?? 1;
-const worker = new Worker(new Handfast(), { grace: numberOf(grace) });
+const worker = new Worker(hf, { grace: numberOf(grace) });
 worker.around(async (messages, next) => {
   const body = messages.map(({ text }) => text).join();
   console.log(`before ${body}`);
@@ -126,13 +148,16 @@ for (const handler of process.env.WORKER_HANDLERS?.split(" ") ?? []) {
   const options = { concurrency, timeout, commitEvery, prefetch, batch };
   const [join, within] = [{ [resource]: source }, { [resource]: inKnex }];
   if (mode === "join") {
-    worker.handler(queue, { ...options, join }, (tx, message, dbs) =>
-      obey(tx, message, ofDriver(dbs[resource] as Connection)),
+    worker.handler(queue, { ...options, join }, (tx, { text }, dbs) =>
+      obey(tx, text, ofDriver(dbs[resource] as Connection)),
     );
   } else if (mode === "within") {
-    worker.handler(queue, { ...options, within }, (tx, message, dbs) => obey(tx, message, ofKnex(dbs[resource])));
+    // No session of SQLite can be ended, so there only the ORM can refuse a late statement.
+    worker.handler(queue, { ...options, within }, async (tx, { text }, { [resource]: db }) =>
+      obey(tx, text, ofKnex(db), url.startsWith("sqlite:") ? undefined : await likeDrizzle(db)),
+    );
   } else {
-    worker.handler(queue, options, (tx, message) => obey(tx, message));
+    worker.handler(queue, options, (tx, { text }) => obey(tx, text));
   }
 }
 await worker.run({ untilEmpty: process.env.WORKER_UNTIL_EMPTY === "1" });

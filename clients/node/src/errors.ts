@@ -186,6 +186,22 @@ export function isRefused(error: unknown, code: number): error is Refused {
   return error instanceof Refused && error.code === code;
 }
 
+/** Whether the server or a joining resource is unavailable. */
+export function isOutage(error: unknown): boolean {
+  if (error instanceof Refused) {
+    return error.retryable || error.mayHaveHappened;
+  }
+  if (error instanceof RequestError || error instanceof Unknown || error instanceof JoinError) {
+    return !(error instanceof JoinMisuse);
+  }
+  return error instanceof HandfastError && error.retryable;
+}
+
+/** Appends the server's advice, which may be empty. */
+export function withAdvice(text: string, advice = ""): string {
+  return advice ? `${text}; ${advice}` : text;
+}
+
 export function textOf(error: unknown): string {
   if (error instanceof AggregateError && !error.message) {
     // Node reports the failures at all addresses of a host name in this way.

@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { beforeEach, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import pg from "pg";
+import type pg from "pg";
 import { Handfast, Reject, type Received, type RunHandler, type Transaction } from "../src/index.js";
 import { Depth } from "../src/worker/depth.js";
-import { assertStored, clear, hf, loggingWorker, pool, url, servers } from "./events.js";
+import { assertStored, clear, hf, loggingWorker, pool, servers } from "./events.js";
 import { eventually } from "./servers.js";
 
 type Db = Pick<pg.Client, "query">;
@@ -112,28 +112,12 @@ test("a handler may do in a chain what it may do elsewhere", async (t) => {
     (tx) => tx.commit(),
     async (tx) => hf.joinTransaction(await tx.export(), ignore),
     async (tx, shop) => booking(ignore)(tx, (await tx.receive("orders")) ?? assert.fail(), { shop }),
-    (_, db) => db.query("deallocate all"),
     // The server recalls the followers of a slow handler.
     () => sleep(1_100).then(() => { clock.mock.mockImplementation(() => 1_100); }),
   ];
   for (const step of steps) {
     assert.deepEqual(await work("join", step), []);
     await assertStored(DONE);
-    await refill();
-  }
-});
-
-test("only a connection without a pooler keeps a prepared statement", async () => {
-  for (const hasPooler of [false, true]) {
-    const open = async (): Promise<pg.Client> => {
-      const client = new pg.Client(url);
-      await client.connect();
-      return Object.assign(client, hasPooler ? { processID: -1 } : {});
-    };
-    const [[worker], counts] = [loggingWorker(), [] as unknown[]];
-    const count: Step = async (_, db) => counts.push((await db.query("select from pg_prepared_statements")).rowCount);
-    await worker.handler("orders", { join: { shop: open } }, booking(count)).run({ untilEmpty: true });
-    assert.deepEqual([counts, await texts("shipments")], [[hasPooler ? 0 : 1], ORDERS]);
     await refill();
   }
 });
@@ -156,7 +140,7 @@ const CARELESS: Record<string, Step> = {
   "lose the server": async () => { (await Handfast.serverOf(hf).session()).close(); },
   "write a refused value": (_, db) => write(db, "bad"),
   begin: (_, db) => db.query("begin"),
-  "reset the session": (_, db) => db.query("reset all; deallocate all"),
+  "reset the session": (_, db) => db.query("reset all"),
   "roll back Handfast": (tx) => tx.rollback(),
 };
 

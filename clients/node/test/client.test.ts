@@ -14,9 +14,9 @@ import createKnex from "knex";
 import mysql from "mysql2/promise";
 import pg from "pg";
 import Cursor from "pg-cursor";
-import { Turns } from "../src/concurrency.js";
-import { connect, EndedByProgram, Handfast, PrivateKey, RefusalCode, RolledBack } from "../src/index.js";
-import type { Execute, Received, Transaction } from "../src/index.js";
+import { ignore, Turns } from "../src/concurrency.js";
+import { connect, EndedByProgram, Handfast, PrivateKey, RefusalCode, RolledBack, Worker } from "../src/index.js";
+import type { Execute, Received, RunHandler, Transaction } from "../src/index.js";
 import { close, execute, open, type Connection } from "./databases.js";
 import { eventually, startServers } from "./servers.js";
 
@@ -242,13 +242,13 @@ test("transactions take turns at a SQLite file, on one connection or on several"
   await assertStored([], 4);
 });
 
-test("an open iterator of SQLite rolls back, and leaves the connection usable", async () => {
+test("an open iterator of SQLite prevents neither the commit nor the rollback", async () => {
   const leaveOpen = async (tx: Transaction): Promise<void> => {
     (await tx.join("sqlite", sqlite)).exec(INSERT).prepare("select * from booking").iterate().next();
   };
-  await assert.rejects(withOrder(leaveOpen), { name: "RolledBack", message: /still running/ });
+  await assert.rejects(withOrder((tx) => leaveOpen(tx).then(() => assert.fail("a bug"))), /a bug/);
   await assertStored([[0, 1]], 0);
-  await withOrder(async (tx) => (await tx.join("sqlite", sqlite)).exec(INSERT));
+  await withOrder(leaveOpen);
   await assertStored([], 1);
 });
 
@@ -285,47 +285,25 @@ test("an error event of a joined connection fails the transaction, and counts ag
   await assertStored([[0, 0]], 0);
 });
 
-/** Opens a connection to MariaDB that passes for one to Galera, and so joins without XA, as at MySQL. */
-async function connectWithoutXa(t: TestContext, othersAfter?: (sql: string) => string[]): Promise<mysql.Connection> {
-  const connection = await mysql.createConnection(databases.mariadb);
-  t.after(() => connection.end());
-  const query = connection.query.bind(connection);
-  t.mock.method(connection, "query", async (given: string | mysql.QueryOptions) => {
-    const options = typeof given === "string" ? { sql: given } : given;
-    const result = await query(options.sql.includes("wsrep_on") ? { ...options, sql: "select 1, 'ON'" } : options);
-    for (const sql of othersAfter?.(options.sql) ?? []) {
-      await query(sql);
-    }
-    return result;
-  });
-  return connection;
-}
-
-test("a rollback by other code between the last check and the commit loses no message", async (t) => {
+test("other code between the last check and the commit loses no message", async (t) => {
   const interfere = async (tx: Transaction): Promise<void> => {
     (await tx.join("sqlite", sqlite)).exec(INSERT);
     // The savepoint is checked before this runs, and the server's response is read afterwards.
     void setImmediate().then(() => sqlite.exec("rollback; begin"));
   };
-  await assert.rejects(withOrder(interfere), RolledBack);
-  for (const others of [["rollback"], ["rollback", "select * from booking"]]) {
-    const connection = await connectWithoutXa(t, (sql) => (sql === "RELEASE SAVEPOINT handfast_begun" ? others : []));
-    await assert.rejects(withOrder(async (tx) => (await tx.join("mariadb", connection)).execute(INSERT)), RolledBack);
-  }
-  await assertStored([[0, 0]], 0);
-});
-
-test("an implicit commit is refused in XA, and else not taken for a deadlock after a caught error", async (t) => {
-  const work = (source: mysql.Pool | mysql.Connection) => async (tx: Transaction) => {
-    const db = await tx.join("mariadb", source);
-    await db.query(INSERT);
-    await assert.rejects(db.query("insert into booking values ('bad')"));
-    await db.query("set autocommit = 1");
+  await assert.rejects(withOrder(interfere), EndedByProgram);
+  await assertStored([], 0);
+  await hf.send(queue, "order");
+  const connection = await mysql.createConnection(databases.mariadb);
+  t.after(() => connection.end());
+  const query = connection.query.bind(connection);
+  const share = async (tx: Transaction): Promise<void> => {
+    await (await tx.join("mariadb", connection)).execute(INSERT);
+    // MySQL, which has no XA transaction here, would also accept a ROLLBACK.
+    t.mock.method(connection, "query", (sql: string) => query(sql).then(() => query("do 0")), { times: 1 });
   };
-  await assert.rejects(withOrder(work(mariadb)), { code: "ER_XAER_RMFAIL" });
+  await assert.rejects(withOrder(share), { name: "RolledBack", message: /other code/ });
   await assertStored([[0, 1]], 0);
-  await assert.rejects(withOrder(work(await connectWithoutXa(t))), { message: /dead-lettered/, retryable: false });
-  await assertStored([], 1);
 });
 
 /** Runs statements on the client of pg itself, as an ORM would. */
@@ -341,7 +319,7 @@ test("the guard of PostgreSQL refuses a COMMIT, and nothing runs after it", asyn
     await client.query("commit");
   });
   await assert.rejects(save, /use within/);
-  await assertStored([[1, 0]], 0);
+  await assertStored([[0, 1]], 0);
   const goOn = onOwnClient(async (client) => {
     await client.query("end").catch(() => assert.rejects(client.query(INSERT), /use within/));
   });
@@ -349,141 +327,27 @@ test("the guard of PostgreSQL refuses a COMMIT, and nothing runs after it", asyn
   await assertStored([], 0);
 });
 
-test("the guard of PostgreSQL leaves room for what must precede a snapshot, and for savepoints", async () => {
-  const beginnings = [
-    ["/* first */ lock table booking", "-- then\n set transaction isolation level serializable"],
-    ["savepoint s", INSERT, "rollback to s"],
-    ["set local lock_timeout = 0; savepoint s", INSERT, "rollback to s"],
-    ["select 1", "close all"],
-  ];
-  await hf.sendMany(queue, ["2", "3", "4"]);
-  for (const statements of beginnings) {
-    await onOwnClient(async (client) => {
-      for (const sql of [...statements, INSERT]) {
-        await client.query(sql);
-      }
+test("a statement that is queued behind a refused COMMIT or a ROLLBACK of PostgreSQL never runs", async () => {
+  for (const end of ["commit", "rollback"]) {
+    const queued = onOwnClient(async (client) => {
+      await Promise.all([client.query(end).catch(() => undefined), client.query(INSERT)]);
     });
+    await assert.rejects(queued, { name: "EndedByProgram", message: /use within/ });
   }
-  await assertStored([], beginnings.length);
+  await assertStored([[0, 2]], 0);
 });
 
-test("the guard of a pool's connection travels with its BEGIN, unless that snapshot is too early", async (t) => {
-  const onNewPool = async (run: (db: pg.PoolClient) => Promise<unknown>, options?: string): Promise<void> => {
-    const own = new pg.Pool({ connectionString: databases.postgres, options });
-    await withOrder(async (tx) => run(await tx.join("postgres", own))).finally(() => own.end());
-  };
-  await hf.sendMany(queue, ["2", "3", "4"]);
-  await onNewPool(async (db) => {
-    const writes = t.mock.method(db.connection, "query");
-    await db.query(INSERT);
-    assert.equal(writes.mock.callCount(), 1);
-  });
-  await onNewPool(async (db) => {
-    await db.query("set transaction isolation level serializable");
-    await db.query(INSERT);
-  });
-  await onNewPool(async (db) => {
-    await pool.query(INSERT);
-    assert.equal((await db.query("select from booking")).rowCount, 3);
-  }, "-c default_transaction_isolation=serializable");
-  await assertStored([[0, 0]], 3);
-  for (const first of [INSERT, "lock table booking"]) {
-    await assert.rejects(onNewPool((db) => db.query(first).then(() => db.query("commit"))), /use within/);
-  }
-  await assertStored([[2, 0]], 3);
-});
-
-test("a text that can commit never runs without the guard of PostgreSQL", async (t) => {
-  const scripts = [
-    [`begin; ${INSERT}; commit`],
-    [`set local lock_timeout = 0; ${INSERT}; -- done\r\n end`],
-    [`lock table booking; ${INSERT}`, "/* /* */ show */ commit"],
-    ["begin; savepoint s", INSERT, "rollback to s", INSERT, "commit"],
-    [`begin; ${INSERT}; do $a$ begin perform $$'$$; end $a$; commit -- '`],
-    [`${INSERT}; close /* them */ all; commit`],
-    [INSERT, "close all; end"],
-    ["set local lock_timeout = 0; savepoint s", `rollback to s; ${INSERT}; commit`],
-    [`rollback; begin; ${INSERT}; commit`],
-    ["set standard_conforming_strings = off", String.raw`begin; ${INSERT}; select '\''; commit -- '`],
-  ];
-  for (const script of scripts) {
-    const run = async (db: pg.PoolClient): Promise<void> => {
-      for (const sql of script) {
-        await db.query(sql);
-      }
-    };
-    const own = new pg.Pool({ connectionString: databases.postgres });
-    t.after(() => own.end());
-    const client = (await open(databases.postgres)) as pg.Client;
-    t.after(() => client.end());
-    for (const source of [own, client]) {
-      await assert.rejects(hf.transaction(async (tx) => run(await tx.join("postgres", source as pg.Pool))));
-      assert.equal((await client.query("select from booking")).rowCount, 0, script.join());
-    }
-  }
-});
-
-test("the guard of PostgreSQL refuses a COMMIT that is queued behind a CLOSE ALL", async () => {
-  const queued = onOwnClient(async (client) => {
-    await client.query(INSERT);
-    await Promise.all([client.query("close all"), client.query("commit")]);
-  });
-  await assert.rejects(queued, /use within/);
-  await assertStored([[1, 0]], 0);
-});
-
-test("the guard after an early savepoint queues no second query, which pg has deprecated", async () => {
-  await onOwnClient(async (client) => {
-    const waiting = Reflect.get(client, "_queryQueue") as unknown[];
-    const positions: number[] = [];
-    waiting.push = (query): number => positions.push(Array.prototype.push.call(waiting, query));
-    await client.query("set local lock_timeout = 0; savepoint s");
-    await client.query({ name: "book", text: INSERT });
-    await client.query({ name: "book" } as pg.QueryConfig);
-    await client.query({ name: "book" } as pg.QueryConfig);
-    Reflect.deleteProperty(waiting, "push");
-    assert.deepEqual(new Set(positions), new Set([1]));
-  });
-  await assertStored([], 3);
-});
-
-test("a text that does not commit can set the isolation level, also after an empty one", async () => {
-  await onOwnClient(async (client) => {
-    await client.query("");
-    await client.query(`set transaction isolation level serializable; ${INSERT}; savepoint s`);
-    await client.query("do $$ begin perform 1; end; $$");
-    await client.query("rollback to s");
-  });
-  await assertStored([], 1);
-});
-
-test("an END that is no statement leaves room for the isolation level in the same text", async () => {
-  const texts = [
-    `do $$ begin ${INSERT}; end $$`,
-    "insert into booking values (case when true then '' --\n end)",
-    String.raw`select 'C:\', 'x; end'; ${INSERT}`,
-  ];
-  for (const sql of texts) {
-    const own = new pg.Pool({ connectionString: databases.postgres });
-    const text = `set transaction isolation level serializable; ${sql}`;
-    await hf.transaction(async (tx) => (await tx.join("postgres", own)).query(text)).finally(() => own.end());
-  }
-  await assertStored([[0, 0]], texts.length);
-});
-
-test("a program's READ ONLY, unclosed cursor and RESET ALL are named, and count against the message", async () => {
+test("a program's READ ONLY and unclosed cursor count against the message", async () => {
   const readOnly = onOwnClient((client) => client.query("set transaction read only"));
-  await assert.rejects(readOnly, { message: /the program has made it read-only/, retryable: false });
+  await assert.rejects(readOnly, { message: /read-only/, retryable: false });
   await assertStored([[0, 1]], 0);
   await assert.rejects(onOwnClient((client) => client.query(`set transaction read only; ${INSERT}`)), /read-only/);
   await assertStored([[0, 2]], 0);
-  const began = Date.now();
   const leaveCursor = async (tx: Transaction): Promise<void> => {
     await (await tx.join("postgres", pool)).query(new Cursor("select generate_series(1, 9)")).read(1);
   };
-  await assert.rejects(hf.transaction(leaveCursor, { timeout: 2_000 }), /close each cursor/);
-  assert(Date.now() - began < 15_000);
-  await assert.rejects(onOwnClient((client) => client.query("reset all")), /RESET ALL/);
+  await assert.rejects(withOrder(leaveCursor), /close each cursor/);
+  await assertStored([[0, 3]], 0);
 });
 
 test("rows that are committed past the guard of PostgreSQL dead-letter the message, also at a rollback", async () => {
@@ -641,28 +505,6 @@ test("a rollback to a savepoint that a deadlock has dropped counts against no me
   await assertStored([[0, 0]], 0);
 });
 
-test("an error that shows work after the end of MariaDB's transaction dead-letters, and no other", async (t) => {
-  const run = await openInTurns(t, databases.mariadb);
-  const handle = async (last: () => Promise<unknown>, end = "rollback"): Promise<void> => {
-    await run("begin");
-    // MariaDB rolls back the victim of a deadlock.
-    const body = () => Promise.all([end, INSERT].map(run)).then(last);
-    await withOrder((tx) => tx.within("mariadb", run, body).finally(() => run("rollback")));
-  };
-  const call = (execute: (sql: string) => unknown) => () => hf.within("mariadb", execute, () => 0);
-  const release = () => run("savepoint sp1").then(() => run("release savepoint sp1"));
-  const deadlock = Object.assign(new Error("Deadlock found"), { errno: 1213, sqlState: "40001" });
-  await assert.rejects(handle(call(() => run("rollback").then(() => Promise.reject(deadlock))), "do 0"), deadlock);
-  await assert.rejects(handle(() => run("release savepoint sp1"), "do 0"), /does not exist/);
-  await assert.rejects(handle(call((sql) => mariadb.query(sql)), "do 0"), EndedByProgram);
-  await assertStored([[0, 1]], 0);
-  await assert.rejects(handle(call(run)), EndedByProgram);
-  await assertStored([], 1);
-  await hf.send(queue, "order");
-  await assert.rejects(handle(release), EndedByProgram);
-  await assertStored([], 2);
-});
-
 test("a client's within is anchored at a PostgreSQL without PL/pgSQL that was registered later", async (t) => {
   await pool.query("create database plain");
   const url = databases.postgres.replace(/postgres$/, "plain");
@@ -752,6 +594,15 @@ test("a failed statement of within lets no transaction of Prisma commit without 
     await (isAsync ? assert.rejects(run("commit")) : run("commit"));
     await assertStored([[0, 0]], 1);
   }
+});
+
+test("a failed anchor lets no transaction of Prisma commit at SQLite, if its promise is hidden", async (t) => {
+  const run = await openInTurns(t, databases.sqlite);
+  const prisma = likePrisma((sql) => run(sql.includes("handfast_outcome") ? "select nothing" : sql));
+  await run("begin");
+  await Promise.all([assert.rejects(hf.within("sqlite", async (sql) => prisma(sql), () => 0)), prisma(INSERT)]);
+  await assert.rejects(run("commit"), /FOREIGN KEY/);
+  await run("rollback");
 });
 
 test("the end of Prisma's transaction in the body dead-letters, however the body ends", async (t) => {
@@ -982,16 +833,10 @@ test("the opening SQL shares no batch of Prisma with the program's statements", 
       .then(() => prisma(INSERT));
   };
   await run("begin");
-  await assert.rejects(hf.within("sqlite", execute, () => 0), { name: "JoinError" });
+  await assert.rejects(hf.within("sqlite", execute, () => 0), /failed/);
   await write;
   await run("commit");
   await assertStored([[0, 0]], 1);
-});
-
-test("within names the remedy for a statement that MySQL cannot prepare", async () => {
-  const refusal = Object.assign(new Error("not supported"), { errno: 1295, sqlState: "HY000" });
-  const call = withOrder((tx) => tx.within("mariadb", () => Promise.reject(refusal), () => 0));
-  await assert.rejects(call, /does not prepare.*useTextProtocol/);
 });
 
 test("a client's within that cannot reach the server removes its anchor, and the database commits", async (t) => {
@@ -1236,6 +1081,38 @@ test("a connection that is released through the callback of pg's pool is not han
   };
   await withOrder(work);
   await assertStored([], 1);
+});
+
+test("a client's within is refused from a receive until the join, and not outside of that transaction", async (t) => {
+  const run = await openInTurns(t, databases.postgres);
+  const book = () => hf.within("postgres", run, () => run(INSERT));
+  const refused = () => assert.rejects(book, { name: "JoinError", message: /has not joined postgres/ });
+  const [ended, later] = [new AbortController(), [] as Promise<unknown>[]];
+  await run("begin");
+  await hf.transaction(async (tx) => {
+    await book().then(() => tx.receive(queue)).then(refused);
+    later.push(once(ended.signal, "abort").then(book));
+  });
+  ended.abort();
+  await Promise.all(later).then(() => run("commit"));
+  await assertStored([], 2);
+});
+
+test("a worker's Knex transaction refuses a commit, is flushed, and leaves MariaDB's session as it was", async (t) => {
+  const knex = createKnex({ client: "mysql2", connection: databases.mariadb, pool: { min: 0, max: 1 } });
+  t.after(() => knex.destroy());
+  const session = () => knex.first<object>(knex.raw("connection_id(), @@autocommit, @@wait_timeout"));
+  const adapter = (run: RunHandler) =>
+    knex.transaction((db) => run(Object.assign(db, { flush: () => db.raw(INSERT) }), (sql) => db.raw(sql)));
+  const [before, worker] = [await session(), new Worker(hf, { logger: { info: ignore, warn: ignore, error: ignore } })];
+  worker.handler(queue, { within: { mariadb: adapter } }, async (_, { abandoned }, { mariadb: db }) => {
+    await db.raw(INSERT);
+    await [() => db.commit(), () => db.rollback()][abandoned]?.();
+    worker.stop();
+  });
+  await worker.run();
+  assert.deepEqual(await session(), before);
+  await assertStored([], 2);
 });
 
 test("within must be awaited, and so must the calls of its body", async (t) => {

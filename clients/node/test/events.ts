@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { after, beforeEach, describe, test } from "node:test";
 import pg from "pg";
+import { ignore } from "../src/concurrency.js";
 import { connect, Handfast, Unknown, Worker } from "../src/index.js";
 import type { Adapter, Execute, Handled, Received, Transaction } from "../src/index.js";
 import { groupTimes } from "../src/worker/policy.js";
@@ -36,7 +37,7 @@ const TABLES = `
 export const servers = await startServers({ hasMariadb: false });
 export const url = servers.databases.postgres;
 export const hf = new Handfast(servers.url);
-export const pool = new pg.Pool({ connectionString: url });
+export const pool = new pg.Pool({ connectionString: url }).on("connect", (client) => client.on("error", ignore));
 after(async () => {
   await Promise.allSettled([hf.close(), pool.end()]);
   await servers.stop();
@@ -143,7 +144,7 @@ function testFailuresOfTheBody(db: Framework): void {
 
   test("a function that runs on the pool fails before the body, and counts nothing", async () => {
     const onPool = withOrder((tx) => db.transaction((open) => work(tx, open, fail, db.executeOnPool)));
-    await assert.rejects(onPool, { name: "JoinError", message: /not on a pool/ });
+    await assert.rejects(onPool, { name: "JoinError", message: /in an open transaction/ });
     await assertStored({ counts: [[0, 0]] });
   });
 
@@ -257,6 +258,28 @@ function testWorker(db: Framework): void {
       worker.stop();
     });
     await worker.run();
+    await assertStored(DONE);
+  });
+
+  test("a branch of Promise.all writes nothing after a failure, and only such a failure ends the session", async () => {
+    const [[worker], sessions] = [loggingWorker(), [] as unknown[]];
+    const open = "select pid from pg_stat_activity where state = 'idle in transaction'";
+    let late: Promise<unknown> | undefined;
+    worker.handler("orders", { within: { shop } }, async (tx, _, databases) => {
+      await databases.shop.insert("lamp");
+      const calls = sessions.push((await pool.query<{ pid: number }>(open)).rows[0]?.pid);
+      await tx.send("shipments", "lamp");
+      if (calls === 1) {
+        throw BUG;
+      } else if (calls === 2) {
+        late = eventually(() => sessions.length > 2).then(() => databases.shop.insert("late"));
+        await Promise.all([late, databases.shop.insert("bad")]);
+      }
+      await late?.catch(ignore);
+      worker.stop();
+    });
+    await worker.run();
+    assert.deepEqual(sessions.map((pid) => pid === sessions[0]), [true, true, false]);
     await assertStored(DONE);
   });
 

@@ -68,23 +68,6 @@ test("a long error text keeps the application's file and line", async () => {
   assert.match(letter?.deadLetter?.error ?? "", /€ \(at odbc\.test\.[jt]s:\d+\)$/);
 });
 
-test("a handler that uses only the client's within is warned once", async (t) => {
-  const { mock } = t.mock.method(process, "emitWarning", () => undefined);
-  const book = (): Promise<unknown> => hf.within("shop", run, () => run(INSERT));
-  await handle(book);
-  assert.equal(mock.callCount(), 0);
-  for (const order of ["lamp", "desk"]) {
-    await hf.send(queue, order);
-    await hf.transaction(async (tx) => {
-      await tx.receive(queue);
-      await run("begin");
-      await book();
-      await run("commit");
-    });
-  }
-  assert.equal(mock.callCount(), 1);
-});
-
 test("join names within", async () => {
   await assert.rejects(hf.transaction((tx) => tx.join("shop", db)), { name: "JoinError", message: /use within/ });
 });

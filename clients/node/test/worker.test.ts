@@ -107,7 +107,7 @@ test("RetryAfter delays the message of any transaction, unless its rows may be s
   await assertStored({ dead: ["lamp"] });
 });
 
-test("a worker outlasts outages, and replaces its connection after a failure or a loss", async () => {
+test("a worker outlasts outages, keeps its connection after a failure, and replaces a lost one", async () => {
   let [calls, backend] = [0, 0];
   const open = async (): Promise<pg.Client> => {
     assert(++calls > 1, "the database is down");
@@ -118,12 +118,13 @@ test("a worker outlasts outages, and replaces its connection after a failure or 
   };
   const [worker, log] = loggingWorker();
   worker.handler("orders", { join: { shop: open } }, async (_, order, { shop }) => {
-    assert(calls > 2, "a bug");
+    assert(order.redelivered || order.text !== "lamp", "a bug");
     await shop.query(INSERT, [order.text]);
   });
   const book = (text: string): Promise<void> => hf.send("orders", text).then(() => eventually(isEmpty));
   await whileRunning(worker, async () => {
     await book("lamp");
+    assert.equal(calls, 2);
     await pool.query("select pg_terminate_backend($1)", [backend]);
     await book("desk");
     await servers.restart();
@@ -140,12 +141,15 @@ test("an error of the schema is logged once, also behind 25P02, and the consumer
   const [worker, log] = loggingWorker();
   let calls = 0;
   worker.handler("orders", { join: { shop: pool } }, (_tx, _order, { shop }) => {
-    calls += 1;
+    if (++calls === 3) {
+      worker.stop();
+    }
     return shop.query("select price from booking").catch(() => shop.query(INSERT, ["failed"]));
   });
-  await assert.rejects(worker.run({ untilEmpty: true }), { code: "25P02" });
+  await worker.run();
   const warnings = log.map((line) => line.replace(/^message \S+ from orders: /, ""));
-  assert.deepEqual(warnings, Array(calls - 1).fill('column "price" does not exist; the server retries it later'));
+  const text = 'column "price" does not exist';
+  assert.deepEqual(warnings, [`${text}; the server retries it later`, `${text}; the server retries it later`, text]);
   await assertStored({ counts: [[0, 0]] });
 });
 

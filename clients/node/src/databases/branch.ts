@@ -1,7 +1,9 @@
-// What the branches of all databases have in common. One module for each driver runs the statements.
+// Runs the server's script for a joined database. A subclass for each driver executes the statements, and shows the
+// connection's status. Errors go to the server, which judges them.
 import { Calls, ignore, now, settles, unlessAborted, within } from "../concurrency.js";
-import { EndedByProgram, HandfastError, JoinError, JoinMisuse, textOf } from "../errors.js";
-import { BlameKind, type Resource } from "../generated/wire.js";
+import { EndedByProgram, HandfastError, JoinError, JoinMisuse, textOf, withAdvice } from "../errors.js";
+import { DatabaseErrorStep as Step, type Resource, type Script } from "../generated/wire.js";
+import { classify } from "../transactions/blame.js";
 import type { Begun } from "../transactions/work.js";
 import type { Database } from "./facts.js";
 import type { PostgresErrors } from "./postgres-errors.js";
@@ -10,31 +12,8 @@ import type { PostgresErrors } from "./postgres-errors.js";
 export const COMMIT_WITHIN = 20_000;
 /** How long a rollback waits for the application's running statements, before it closes their connection. */
 export const STATEMENTS_WITHIN = 2_000;
-export const ENDED = "its transaction has ended already";
 const USE_WITHIN = "use within for a framework that ends transactions itself";
-export const OUTCOME_TABLE = "handfast_outcome";
-
-/** The work cannot be committed, and nothing of it was. */
-export class Failure extends Error {
-  /** The blame for the received messages (P22). */
-  readonly kind: number;
-  readonly retryable: boolean;
-  /** The application's deferred work has failed, so the server decides the blame by the `cause`. */
-  readonly isOfWork: boolean;
-
-  constructor(message: string, details: Partial<Pick<Failure, "kind" | "retryable" | "isOfWork" | "cause">> = {}) {
-    super(message, details);
-    this.kind = details.kind ?? BlameKind.OUTAGE;
-    this.retryable = details.retryable ?? true;
-    this.isOfWork = details.isOfWork ?? false;
-  }
-}
-
-/** The result of the deciding commit. If it is not known to have committed, the marker row decides. */
-export interface Decision {
-  committed: boolean;
-  error?: string;
-}
+const OCCUPIED = "its connection is still occupied; close each cursor and stream before the transaction ends";
 
 /** A transaction that joins a database. */
 export class Joining {
@@ -43,11 +22,10 @@ export class Joining {
 
   constructor(
     readonly resource: Resource,
+    readonly script: Script,
     readonly work: Begun,
     /** The isolation level that the application has asked for, as SQL. */
     readonly isolation: string | undefined,
-    /** Statements to run before a prepare, which fail at a copy of the database (P161). */
-    readonly probes: readonly string[] = [],
   ) {
     this.waitsEnd = work.waitsEnd;
   }
@@ -56,26 +34,13 @@ export class Joining {
     return this.resource.name;
   }
 
-  /** The 40 bytes of the transaction's ID, as marker rows have them. */
-  get gtridHex(): string {
-    const hex = (part: string, index: number): string => (index < 2 ? part : BigInt(part).toString(16));
-    return this.work.id.split("-").map((part, index) => hex(part, index).padStart(16, "0")).join("");
-  }
-
-  /** Returns the qualified SQL name of a Handfast table. */
-  table(name: string): string {
-    return this.resource.schema ? `${this.resource.schema}.${name}` : name;
-  }
-
-  /** Throws if the database is not the registered one (P3). */
-  checkId(found: unknown): void {
-    const expected = this.resource.resourceId.toString("hex").replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
-    if (found !== expected) {
-      const ids = `its ID is ${typeof found === "string" ? found : "missing"}, and ${expected} was expected`;
-      const repair = `if Handfast's tables were dropped, run: handfast resource repair ${this.name}`;
-      const remedy = `give a connection to the registered one, or, ${repair}`;
-      throw new JoinError(`${this.name} is another database than this connection's: ${ids}; ${remedy}`);
-    }
+  /** Replaces the placeholders in statements of the script. */
+  fill(statements: string[]): string[] {
+    const { work, isolation = "" } = this;
+    const values = { gtrid: () => gtridOf(work.id), ms: () => String(work.millisecondsLeft), level: () => isolation };
+    return statements
+      .filter((sql) => isolation || !sql.includes("{level}"))
+      .map((sql) => sql.replace(/\{(gtrid|ms|level)\}/g, (_, name: keyof typeof values) => values[name]()));
   }
 
   /** Waits for a connection or a lock, for as long as the transaction can. */
@@ -94,14 +59,15 @@ export class Joining {
     return this.unsuitable(`is inside a transaction; ${remedy}`, JoinMisuse);
   }
 
-  unusable(cause: unknown): JoinError {
-    return new JoinError(`${this.name} cannot be used: ${textOf(cause)}`, { cause, retryable: true });
+  unusable(cause: unknown, { retryable, advice } = { retryable: true, advice: "" }): JoinError {
+    return new JoinError(withAdvice(`${this.name} cannot be used: ${textOf(cause)}`, advice), { cause, retryable });
   }
 }
 
-/** Replaces each `{name}` in a statement of a recipe. Braces within a value mean nothing. */
-export function fill(statement: string, values: Record<string, string>): string {
-  return statement.replace(/\{(\w+)\}/g, (placeholder, name: string) => values[name] ?? placeholder);
+/** Returns the 40 bytes of a transaction's ID in hexadecimal, as marker rows have them. */
+function gtridOf(id: string): string {
+  const hex = (part: string, index: number): string => (index < 2 ? part : BigInt(part).toString(16));
+  return id.split("-").map((part, index) => hex(part, index).padStart(16, "0")).join("");
 }
 
 /** A database that has joined a transaction. */
@@ -117,25 +83,22 @@ export abstract class Branch {
   isLost = false;
   /** The application has ended the transaction or closed the connection, so rows may be stored. */
   isGone = false;
-  /** Another possible cause of `isGone`, as a sentence with a space in front. */
-  goneHint = "";
-  /** The error of a statement that looks like an outage, but that the application has caused. */
-  misuse: unknown;
+  /** The script has rolled back, so the connection can join again. */
+  isRolledBack = false;
+  /** The errors of the script's `undo`, which can show that rows are stored. */
+  readonly undoErrors: unknown[] = [];
   /** The error of a statement whose arguments the driver has refused by itself. */
   badValue: unknown;
   errors: PostgresErrors | undefined;
-  statementBytesMax = Infinity;
   /** Handfast has committed, prepared or rolled back there. */
   protected isEnded = false;
-  /** The end has found the transaction open, so the application has not ended it. */
-  protected isProved = false;
   #isJoined = false;
   #revokedBy: Error | undefined;
   readonly #statements = new Calls();
 
-  constructor(protected readonly joining: Joining) {
-    this.isLast = joining.resource.kind.endsWith("-marker");
-    this.hasEarlyMarker = this.isLast;
+  constructor(readonly joining: Joining) {
+    this.isLast = joining.script.commit.length > 0;
+    this.hasEarlyMarker = joining.script.mark.length > 0;
   }
 
   get name(): string {
@@ -154,30 +117,47 @@ export abstract class Branch {
 
   /** Checks the connection and the database, and begins the transaction there. A failure releases the connection. */
   async start(): Promise<this> {
+    const { joining, joining: { script } } = this;
     let hasBegun = false;
     try {
       await this.check();
       hasBegun = true;
-      await this.begin();
+      for (const setting of script.settings) {
+        await this.#run([setting]).catch(ignore);
+      }
+      await this.#run([...script.begin, ...script.open, ...script.mark]);
       this.#isJoined = true;
       return this;
     } catch (error) {
       if (hasBegun) {
-        await this.rollBack();
+        await this.#rollBack();
       }
       this.giveBack();
-      throw error instanceof HandfastError ? error : this.joining.unusable(error);
+      throw error instanceof HandfastError
+        ? error
+        : joining.unusable(error, await classify(error, Step.OPEN, joining.work));
     }
   }
 
-  /** Ends the work with the marker row in place, or throws a `Failure`. A database that prepares does so here. */
-  abstract finish(): Promise<void>;
+  /** Ends the work with the marker row in place. A database that prepares does so here. */
+  async finish(): Promise<void> {
+    if ((this.isGone ||= this.isOutsideTransaction)) {
+      throw this.endedByProgram();
+    }
+    // If only the answer to a prepare is lost, the coordinator finds the branch and rolls it back (P8).
+    await this.#run(this.joining.script.close).catch((error: unknown) => {
+      // One message can make its deferred triggers too slow every time, so this is no outage.
+      this.isEnded ||= error instanceof NoAnswer;
+      throw error;
+    });
+    this.isEnded = !this.isLast;
+  }
 
-  /** Runs a statement that has come with `go`, and fails at a copy of the database (P161). */
-  probe?(sql: string): Promise<unknown>;
-
-  /** Commits at the last resource. Throws a `Failure` if it surely did not. */
-  abstract commit(): Promise<Decision>;
+  /** Commits at the last resource. `probes` have come with `go`, and fail at a copy of the database (P161). */
+  async commit(probes: string[]): Promise<void> {
+    await this.#run([...probes, ...this.joining.script.commit]);
+    this.isEnded = true;
+  }
 
   /** Waits for the application's statements. One that takes long is no outage, and loses its connection. */
   async settle(): Promise<void> {
@@ -191,7 +171,7 @@ export abstract class Branch {
     if (!this.isEnded && this.isClosedByProgram) {
       this.isGone = true;
     } else if (!this.isEnded) {
-      this.isLost = !(await this.rollBack());
+      await this.#rollBack();
     }
     this.isEnded = true;
   }
@@ -225,10 +205,26 @@ export abstract class Branch {
     return new LeftOpen(`${this.name} cannot join: its pool lends connections inside a transaction; ${remedy}`);
   }
 
-  protected abstract begin(): Promise<void>;
+  /** Runs statements of Handfast up to the first that fails, in as few round trips as the driver allows. */
+  protected abstract execute(statements: string[]): Promise<unknown>;
 
-  /** May set `isGone`. Returns false, and closes, if the database did not answer. */
-  protected abstract rollBack(): Promise<boolean>;
+  async #run(statements: string[]): Promise<void> {
+    await this.execute(this.joining.fill(statements));
+  }
+
+  async #rollBack(): Promise<void> {
+    const { undo, rollBack } = this.joining.script;
+    for (const sql of undo) {
+      await this.#run([sql]).catch((error: unknown) => this.undoErrors.push(error));
+    }
+    try {
+      await this.#run(rollBack);
+      this.isRolledBack = true;
+    } catch {
+      this.close();
+      this.isLost = !this.isEnded;
+    }
+  }
 
   /** Closes the connection at once, which makes the database roll back. */
   protected abstract close(): void;
@@ -245,13 +241,23 @@ export abstract class Branch {
   /** Whether the driver knows that the database's transaction has ended, so that a statement would commit alone. */
   protected abstract get isOutsideTransaction(): boolean;
 
-  /** Waits for a statement of Handfast, and closes the connection if it takes too long. */
-  protected limited<T>(statement: Promise<T>, patience = COMMIT_WITHIN): Promise<T> {
-    const left = this.#isJoined ? patience : Math.min(patience, this.joining.waitsEnd - now());
-    return within(statement, Math.max(100, left), () => {
+  /** The time limit of Handfast's next statements. */
+  protected get patience(): number {
+    return Math.max(100, this.#isJoined ? COMMIT_WITHIN : Math.min(COMMIT_WITHIN, this.joining.waitsEnd - now()));
+  }
+
+  /** Closes the connection if Handfast's statement takes too long. Behind one of the application, that is no outage. */
+  protected limited<T>(statement: Promise<T>, isOccupied = false): Promise<T> {
+    return within(statement, isOccupied ? STATEMENTS_WITHIN : this.patience, () => {
       this.close();
-      return new NoAnswer("no answer in time");
+      this.isEnded ||= isOccupied;
+      return new NoAnswer(isOccupied ? OCCUPIED : "no answer in time");
     });
+  }
+
+  protected endedByProgram(): EndedByProgram {
+    const text = `the transaction at ${this.name} has ended before the commit; ${USE_WITHIN}`;
+    return new EndedByProgram(text, this.joining.work.id);
   }
 
   /** Throws unless a statement of the application would be a part of the transaction. */
@@ -263,8 +269,7 @@ export abstract class Branch {
       throw new HandfastError(`the transaction that ${this.name} had joined has ended; join it again`);
     }
     if (this.isOutsideTransaction) {
-      const text = `the transaction at ${this.name} has ended before the commit; ${USE_WITHIN}`;
-      throw new EndedByProgram(text, this.joining.work.id);
+      throw this.endedByProgram();
     }
   }
 
@@ -295,7 +300,7 @@ export abstract class Branch {
   }
 }
 
-export class NoAnswer extends Error {}
+class NoAnswer extends Error {}
 
 /** A pool has lent a connection on which other code has left a transaction open. */
 export class LeftOpen extends JoinError {}

@@ -9,9 +9,6 @@ export type Facts = Partial<DatabaseError>;
 const SQLITE_CODES = `OK ERROR INTERNAL PERM ABORT BUSY LOCKED NOMEM READONLY INTERRUPT IOERR CORRUPT NOTFOUND FULL
   CANTOPEN PROTOCOL EMPTY SCHEMA TOOBIG CONSTRAINT MISMATCH MISUSE NOLFS AUTH FORMAT RANGE NOTADB`.split(/\s+/);
 const SQLSTATE = /^[\dA-Z]{5}$/;
-const MYSQL_DEADLOCK = "1213";
-/** A deadlock drops all savepoints, and an ORM may report its failed rollback to one instead of the deadlock. */
-const LOST_SAVEPOINT = /SAVEPOINT (?!handfast)\S+ does not exist$/;
 /** Knex puts the statement before the database's text. */
 const STATEMENT = /^(?:select|insert|update|delete|with)\b.* - /is;
 const RELEASED = /^QueryRunner(?:Provider)?AlreadyReleasedError$/;
@@ -28,6 +25,8 @@ const TIMEOUT = [
   /^(?:P1002|P1008|P2024|P2028|SocketTimeout|SequelizeConnection(?:AcquireTimeout|TimedOut)Error|KnexTimeoutError)$/,
   /(?:terminated due to connection timeout|timeout exceeded when trying to connect|Query read timeout)$/,
 ];
+/** Without an adapter, Prisma keeps no code of the database: for a conflict, and for a missing table or column. */
+const OF_PRISMA = new Map([["P2034", Condition.CONFLICT], ["P2021", Condition.SCHEMA], ["P2022", Condition.SCHEMA]]);
 const SOCKET = /^(?:ECONN(?:REFUSED|RESET|ABORTED)|EPIPE|ETIMEDOUT|EHOSTUNREACH|ENETUNREACH|ENOTFOUND|EAI_AGAIN)$/;
 /** The texts of mysql2, better-sqlite3 and Knex for a value that they do not send. */
 const BAD_VALUE =
@@ -57,8 +56,7 @@ function codesOf(fields: Record<string, unknown>, message: string): Facts | unde
     return { database: "postgres", sqlstate: code };
   }
   if (isOfPrisma ? /^\d+$/.test(code) : typeof errno === "number" && typeof sqlState === "string") {
-    const number = isOfPrisma ? code : String(errno);
-    return { database: "mysql", number: LOST_SAVEPOINT.test(message) ? MYSQL_DEADLOCK : number };
+    return { database: "mysql", number: isOfPrisma ? code : String(errno) };
   }
   if (code.startsWith("SQLITE_")) {
     return { database: "sqlite", number: String(SQLITE_CODES.indexOf(code.split("_")[1] ?? "")) };
@@ -86,7 +84,7 @@ export function conditionOf(error: unknown, isOfDatabase: boolean): number | und
   if (CONNECTION.some(matches) || ((isOfDatabase || fatal === true) && matches(SOCKET))) {
     return Condition.CONNECTION;
   }
-  return TIMEOUT.some(matches) ? Condition.TIMEOUT : undefined;
+  return TIMEOUT.some(matches) ? Condition.TIMEOUT : OF_PRISMA.get(firstText(code));
 }
 
 export function isBadValue(error: unknown): boolean {
@@ -96,10 +94,4 @@ export function isBadValue(error: unknown): boolean {
 /** Whether TypeORM has given up the connection, which it does after its rollback and after the connection's loss. */
 export function isReleased(error: unknown): boolean {
   return RELEASED.test(firstText(fieldsOf(error).name));
-}
-
-/** Whether a savepoint was gone at its release. mysql2 has the statement in `sql`, TypeORM and Drizzle in `query`. */
-export function isFailedRelease(error: unknown): boolean {
-  const { sql, query } = fieldsOf(error);
-  return /^release savepoint /i.test(firstText(sql, query));
 }

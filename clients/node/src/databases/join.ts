@@ -2,6 +2,7 @@
 import { typeOf } from "../arguments.js";
 import { ignore } from "../concurrency.js";
 import { HandfastError, JoinMisuse } from "../errors.js";
+import type { Resource } from "../generated/wire.js";
 import { LeftOpen, type Branch, type Joining } from "./branch.js";
 import { databaseOf } from "./facts.js";
 import { MysqlBranch, type MysqlConnection } from "./mysql.js";
@@ -40,6 +41,15 @@ const DRIVERS = {
 /** How often a join asks its pool for another connection. The pools of pg and mysql2 have so many by default. */
 const REPLACEMENTS_MAX = 10;
 
+/** Throws for a resource that has no script or no driver. */
+export function refuseJoin({ name, kind }: Resource): never {
+  if (databaseOf(kind) === "odbc") {
+    throw new JoinMisuse(`${name} is registered over ODBC, and cannot join; use within in a transaction of your own`);
+  }
+  const remedy = kind === "participant" ? "use enlist" : "use queues for a queue manager";
+  throw new JoinMisuse(`${name} is registered as ${kind}, not as a database that this client knows; ${remedy}`);
+}
+
 export async function joinDatabase(joining: Joining, source: unknown): Promise<Branch> {
   for (let replacements = 0; ; replacements++) {
     try {
@@ -53,14 +63,9 @@ export async function joinDatabase(joining: Joining, source: unknown): Promise<B
 }
 
 async function startBranch(joining: Joining, source: unknown): Promise<Branch> {
-  const { name, kind } = joining.resource;
-  const database = databaseOf(kind);
-  if (!database) {
-    const remedy = kind === "participant" ? "use enlist" : "use queues for a queue manager";
-    throw new JoinMisuse(`${name} is registered as ${kind}, not as a database that this client knows; ${remedy}`);
-  }
-  if (database === "odbc") {
-    throw new JoinMisuse(`${name} is registered over ODBC, and cannot join; use within in a transaction of your own`);
+  const [{ name }, database] = [joining, databaseOf(joining.resource.kind)];
+  if (!database || database === "odbc") {
+    refuseJoin(joining.resource);
   }
   const isPool = isConnectionPool(source);
   const connection = isPool ? await borrow(joining, source as Pool) : source;

@@ -10,13 +10,13 @@ const abortingErrors = new WeakMap<object, unknown>();
 
 export class PostgresErrors {
   /** The last time of each SQLSTATE. An ORM may pass on only a copy of the error. */
-  readonly times = new Map<string | undefined, number>();
+  readonly #times = new Map<string | undefined, number>();
   /** An error that a savepoint has undone is replaced here before a transaction is aborted again. */
   #latest: { code?: string } | undefined;
 
   private constructor(connection: EventEmitter) {
     connection.prependListener("errorMessage", (error: { code?: string }) => {
-      this.times.set(error.code, now());
+      this.#times.set(error.code, now());
       if (error.code === ABORTED) {
         abortingErrors.set(error, this.#latest);
       } else {
@@ -29,6 +29,10 @@ export class PostgresErrors {
   /** `connection` emits each message of the server. */
   static of(connection: EventEmitter): PostgresErrors {
     return listeners.get(connection) ?? new PostgresErrors(connection);
+  }
+
+  hasSeen(sqlstate: string, since: number): boolean {
+    return (this.#times.get(sqlstate) ?? 0) > since;
   }
 
   /** The error with which the server has ended an idle transaction. Statements then report only a lost connection. */

@@ -1,12 +1,7 @@
-// A SQLite branch on a database of better-sqlite3. It is always the last resource.
-import { statSync } from "node:fs";
+// Runs a branch on a database of better-sqlite3.
 import { setTimeout as sleep } from "node:timers/promises";
 import { ignore, now, Turns } from "../concurrency.js";
-import { JoinError, JoinMisuse, textOf } from "../errors.js";
-import { SQLITE } from "../generated/recipes.js";
-import { BlameKind } from "../generated/wire.js";
-import { Branch, COMMIT_WITHIN, ENDED, Failure, overriding, type Decision, type Joining } from "./branch.js";
-import { faultOf } from "./faults.js";
+import { Branch, overriding, type Joining } from "./branch.js";
 
 type Method = (...given: unknown[]) => unknown;
 
@@ -22,16 +17,12 @@ export interface SqliteDatabase extends Record<"exec" | "pragma" | "transaction"
   close(): unknown;
 }
 
-const { transaction: SQL, join: JOIN, session: SETTINGS } = SQLITE;
-const SQLITE_BUSY = "5";
-const [FULL, EXTRA] = [2, 3];
 const PAUSE_MAX = 50;
 
 /** The transactions of this process take turns at each file, because SQLite's own wait would stop the lock's holder. */
 const files = new Map<string, Turns>();
 /** The branch that has made a connection read-only until its transaction ends. */
 const withdrawn = new WeakMap<SqliteDatabase, SqliteBranch>();
-let hasWarned = false;
 
 export class SqliteBranch extends Branch {
   override readonly database = "sqlite";
@@ -40,9 +31,6 @@ export class SqliteBranch extends Branch {
   /** The driver takes no statement while one of these is open. */
   readonly #iterators: Iterator<unknown>[] = [];
   #leave: () => void = ignore;
-  #synchronous = 0;
-  /** The parameter of the statements about the marker row. */
-  readonly #gtrid = { 1: Buffer.from(this.joining.gtridHex, "hex") };
 
   constructor(
     joining: Joining,
@@ -78,33 +66,6 @@ export class SqliteBranch extends Branch {
     return !this.db.inTransaction;
   }
 
-  override finish(): Promise<void> {
-    try {
-      this.#checkBegun();
-      this.#checkFlush();
-      return Promise.resolve();
-    } catch (cause) {
-      return Promise.reject(cause instanceof Failure ? cause : new Failure(textOf(cause), { cause }));
-    }
-  }
-
-  override async commit(): Promise<Decision> {
-    try {
-      // BUSY leaves the transaction open and whole, and is never read as an outcome (P15).
-      await this.#patiently(SQL.commit, now() + COMMIT_WITHIN);
-      this.isEnded = true;
-      // Other code on this connection may have rolled back since the marker row, and begun another transaction (P6).
-      return { committed: this.db.prepare(JOIN.findMark).get(this.#gtrid) !== undefined };
-    } catch (cause) {
-      if (this.db.inTransaction) {
-        const kind = faultOf(cause)?.isOfValues ? BlameKind.MESSAGE : BlameKind.OUTAGE;
-        throw new Failure(textOf(cause), { cause, kind, isOfWork: true });
-      }
-      this.isEnded = true;
-      return { committed: false, error: textOf(cause) };
-    }
-  }
-
   protected override async check(): Promise<void> {
     const { joining, db } = this;
     const turns = files.get(joining.resource.address) ?? new Turns();
@@ -123,33 +84,20 @@ export class SqliteBranch extends Branch {
     }
   }
 
-  protected override async begin(): Promise<void> {
-    this.#checkFile();
-    const isWal = this.#value("PRAGMA journal_mode") === "wal";
-    if (isWal && !hasWarned) {
-      warnOfWalBug(String(this.#value("SELECT sqlite_version()")));
-    }
-    // Each commit must be flushed (P13).
-    this.db.exec(`${isWal ? SETTINGS.flushedInWal : SETTINGS.flushedElsewhere}; ${SETTINGS.throughCaches}`);
-    this.#synchronous = isWal ? FULL : EXTRA;
-    this.#checkFlush();
-    await this.#patiently(SQL.begin, this.joining.waitsEnd);
-    this.db.exec(JOIN.setBegun);
-    this.db.prepare(SQL.mark).run(this.#gtrid);
-  }
-
-  protected override rollBack(): Promise<boolean> {
-    try {
-      for (const iterator of this.#iterators) {
-        iterator.return?.();
+  /** Retries while another process has the lock, which leaves the transaction whole (P15). */
+  protected override async execute(statements: string[]): Promise<void> {
+    const [left, until] = [[...statements], now() + this.patience];
+    for (let pause = 1; ; pause = Math.min(2 * pause, PAUSE_MAX)) {
+      try {
+        this.#runWithoutWaiting(left);
+        return;
+      } catch (error) {
+        if (!String((error as { code?: unknown }).code).startsWith("SQLITE_BUSY") || now() >= until) {
+          throw error;
+        }
       }
-      if (this.db.inTransaction) {
-        this.#despiteIterators(SQL.rollBack);
-      }
-      return Promise.resolve(true);
-    } catch {
-      this.close();
-      return Promise.resolve(false);
+      await sleep(pause);
+      this.joining.work.interrupt.throwIfAborted();
     }
   }
 
@@ -171,7 +119,11 @@ export class SqliteBranch extends Branch {
 
   /** Other code of the process shares the connection, so it stays open. */
   protected override withdraw(): void {
-    void this.rollBack();
+    try {
+      this.#runWithoutWaiting(this.db.inTransaction ? [...this.joining.script.undo] : []);
+    } catch {
+      this.close();
+    }
     withdrawn.set(this.db, this);
     this.#setQueryOnly("ON");
     this.#leave();
@@ -205,45 +157,19 @@ export class SqliteBranch extends Branch {
     }
   }
 
-  /** Checks that this is the registered database (P3), and not a copy, where recovery would find no marker row. */
-  #checkFile(): void {
-    const { joining, name } = this;
-    const attached = this.#value("SELECT name FROM pragma_database_list WHERE name NOT IN ('main', 'temp')");
-    if (typeof attached === "string") {
-      // A commit over several files in WAL mode is not atomic.
-      throw joining.unsuitable(`has ${attached} attached; detach it`, JoinMisuse);
+  /** Removes each statement that has succeeded. SQLite's own wait for a lock would block the event loop. */
+  #runWithoutWaiting(statements: string[]): void {
+    for (const iterator of this.#iterators.splice(0)) {
+      iterator.return?.();
     }
-    const { address } = joining.resource;
-    const registered = statSync(address, { bigint: true, throwIfNoEntry: false });
-    if (!registered) {
-      throw new JoinError(`${address} of ${name} is not here; a SQLite resource is used on the server's host`);
-    }
-    const hasTable = this.#value("SELECT name FROM main.sqlite_master WHERE name = 'handfast_resource'");
-    joining.checkId(hasTable && this.#value("SELECT resource_id FROM main.handfast_resource"));
-    const file = String(this.#value("SELECT file FROM pragma_database_list WHERE name = 'main'"));
-    const opened = statSync(file, { bigint: true, throwIfNoEntry: false });
-    if (opened?.ino !== registered.ino || opened.dev !== registered.dev) {
-      throw joining.unsuitable(`is of ${file}, a copy of it; open ${address}`);
-    }
-  }
-
-  #checkFlush(): void {
-    const found = Number(this.#value("PRAGMA synchronous"));
-    if (found < this.#synchronous) {
-      throw new JoinError(`${this.name} would not be flushed: synchronous is ${found}, and not ${this.#synchronous}`);
-    }
-  }
-
-  #checkBegun(): void {
+    const [timeout] = this.db.prepare("PRAGMA busy_timeout").raw().get() as unknown[];
+    this.#despiteIterators("PRAGMA busy_timeout = 0");
     try {
-      this.db.exec(JOIN.isBegun);
-    } catch (cause) {
-      if (cause instanceof TypeError) {
-        const text = `a statement is still running (${cause.message}); finish its iterator before the commit`;
-        throw new Failure(text, { cause, kind: BlameKind.UNKNOWN, retryable: false });
+      for (; statements[0] !== undefined; statements.shift()) {
+        this.#despiteIterators(statements[0]);
       }
-      this.isGone = true;
-      throw new Failure(ENDED, { cause });
+    } finally {
+      this.#despiteIterators(`PRAGMA busy_timeout = ${String(timeout)}`);
     }
   }
 
@@ -262,39 +188,5 @@ export class SqliteBranch extends Branch {
         this.db.unsafeMode(false);
       }
     }
-  }
-
-  /** Retries while another process has the lock. SQLite's own wait would block the event loop. */
-  async #patiently(sql: string, until: number): Promise<void> {
-    for (let pause = 1; ; pause = Math.min(2 * pause, PAUSE_MAX)) {
-      const timeout = Number(this.#value("PRAGMA busy_timeout"));
-      try {
-        this.db.exec(`PRAGMA busy_timeout = 0; ${sql}`);
-        return;
-      } catch (error) {
-        if (faultOf(error)?.code !== SQLITE_BUSY || now() >= until) {
-          throw error;
-        }
-      } finally {
-        this.db.exec(`PRAGMA busy_timeout = ${timeout}`);
-      }
-      await sleep(pause);
-      this.joining.work.interrupt.throwIfAborted();
-    }
-  }
-
-  #value(sql: string): unknown {
-    return (this.db.prepare(sql).raw().get() as unknown[] | undefined)?.[0];
-  }
-}
-
-/** See https://www.sqlite.org/wal.html#walresetbug. Two older lines of releases got the fix as well. */
-function warnOfWalBug(version: string): void {
-  const [, minor = 0, patch = 0] = version.split(".").map(Number);
-  const fixedIn: Record<number, number> = { 44: 6, 50: 7, 51: 3 };
-  if (minor <= 51 && patch < (fixedIn[minor] ?? Infinity)) {
-    hasWarned = true;
-    const problem = `SQLite ${version} can lose committed rows in rare cases when several processes write`;
-    process.emitWarning(`${problem}; update better-sqlite3 to one with SQLite 3.51.3 or later`);
   }
 }

@@ -4,12 +4,9 @@ import { createHash, randomBytes } from "node:crypto";
 import { ignore } from "../concurrency.js";
 import { PATIENCE, type Session } from "../connection/session.js";
 import { databaseOf, type Database } from "../databases/facts.js";
-import { faultOf, isApparentOutage } from "../databases/faults.js";
 import { JoinError } from "../errors.js";
-import { MYSQL } from "../generated/recipes.js";
 import type * as wire from "../generated/wire.js";
-import { causesOf } from "./blame.js";
-import { runStatement, type Execute } from "./execute.js";
+import { runBesideOthers, type Execute } from "./execute.js";
 
 const KEY = `X'${"00".repeat(24)}{token}'`;
 /** The default anchor is a cursor at PostgreSQL, which nests comments, and a row at the databases that do not. */
@@ -21,12 +18,6 @@ const CLOSE = "CLOSE handfast_anchor_{slot}";
 /** Spares the connection's next transaction, but needs PL/pgSQL. Elsewhere it is a harmless syntax error. */
 const CLOSE_IF_OPEN = `DO U&'BEGIN EXECUTE ''${CLOSE}''!003B EXCEPTION WHEN invalid_cursor_name THEN END' UESCAPE '!'`;
 const RETRY = "roll back and try again, or create the client with await connect()";
-
-/** Whether MariaDB or MySQL may have ended the transaction with this error, as with a deadlock. */
-function mayEnd(error: unknown): boolean {
-  const { connection, world } = MYSQL.blame;
-  return [...connection, ...world].includes(Number(faultOf(error)?.code)) || isApparentOutage(error);
-}
 
 /** The slots of the running calls. Several clients may share a connection to a database. */
 const slots = new Set<number>();
@@ -144,9 +135,6 @@ export class Anchor {
       await this.#setting;
       await this.#run(check);
     } catch (cause) {
-      if (causesOf(cause).some(mayEnd)) {
-        throw cause;
-      }
       const problem = `the client did not know ${this.name} yet, and could not write to it as the default database`;
       throw new JoinError(`${problem}, so nothing was sent; ${RETRY}`, { cause, retryable: true });
     }
@@ -158,7 +146,7 @@ export class Anchor {
 
   async #run(template: string): Promise<void> {
     if (template) {
-      await runStatement(this.execute, this.#fill(template));
+      await runBesideOthers(this.execute, this.#fill(template));
     }
   }
 }

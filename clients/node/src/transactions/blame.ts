@@ -3,25 +3,28 @@
 // - For the errors of databases, the client reports facts and the server decides.
 // - Handfast's own outages count nothing. Any other error has an unknown cause, and counts in `abandoned`.
 import { inspect } from "node:util";
+import { PATIENCE } from "../connection/session.js";
 import { answerOf, conditionOf, isBadValue, type Facts } from "../databases/facts.js";
-import { faultOf, isOutage } from "../databases/faults.js";
 import { abortedBy } from "../databases/postgres-errors.js";
-import { BadEncryption, BadSignature, HandfastError, isRefused, JoinError, RolledBack, textOf } from "../errors.js";
-import { BlameKind, DatabaseErrorCondition as Condition, RefusalCode } from "../generated/wire.js";
-import type { Blame, DatabaseError } from "../generated/wire.js";
-import { localBlame } from "./local-blame.js";
+import { BadEncryption, BadSignature, isOutage, isRefused, JoinError, RolledBack, textOf } from "../errors.js";
+import { BlameKind, DatabaseErrorCondition as Condition, DatabaseErrorStep as Step } from "../generated/wire.js";
+import { RefusalCode, type Blame, type DatabaseError, type TransactionOutcome } from "../generated/wire.js";
 import { cut, located, shortened } from "./location.js";
 import { Reject, RetryAfter } from "./verdicts.js";
 import type { Work } from "./work.js";
 
 const CAUSES_MAX = 100;
-/** The server reads so many errors, and so much of each text. */
-const [FACTS_MAX, FACT_BYTES_MAX] = [16, 1_000];
+/** The server reads 16 errors, some of which may be of the rollback, and so much of each text. */
+const [FACTS_MAX, FACT_BYTES_MAX] = [12, 1_000];
 /** The properties in which JavaScript, Sequelize, TypeORM, Objection, Prisma and ODBC keep a wrapped error. */
 const WRAPPED = "cause errors original driverError nativeError meta driverAdapterError odbcErrors".split(" ");
 export const HIDDEN = "the text is hidden, because it may quote an encrypted message";
 export const TIMED_OUT = "it has timed out";
 export const NO_BLAME: Blame = { kind: BlameKind.NONE, error: "", causes: [], dropped: false };
+
+/** What the server makes of a database's error. */
+export type Verdict = Pick<TransactionOutcome, "blame" | "retryable" | "endedByProgram" | "advice">;
+const UNREACHABLE: Verdict = { blame: blame(BlameKind.OUTAGE, ""), retryable: true, endedByProgram: false, advice: "" };
 
 export function blame(kind: number, text: string, causes: DatabaseError[] = []): Blame {
   return kind === BlameKind.NONE ? NO_BLAME : { ...NO_BLAME, kind, error: shortened(text), causes };
@@ -38,7 +41,7 @@ export function ofBatch(told: Blame): Blame {
 
 /** Follows the rollback of the joined databases, which shows whether they are well. */
 export function blameFor(error: unknown, work: Work): Blame {
-  const { id, queues, joins: { branches, refusals, hasTimedOut }, within, worker } = work;
+  const { id, queues, joins: { refusals, hasTimedOut }, within, worker } = work;
   if (worker?.cancellation ?? hasTimedOut) {
     return worker?.cancellation?.told ?? blame(BlameKind.UNKNOWN, TIMED_OUT);
   }
@@ -57,21 +60,19 @@ export function blameFor(error: unknown, work: Work): Blame {
   if (wishesOf(work).some((reason) => causes.includes(reason))) {
     return NO_BLAME;
   }
-  const text = (cause: unknown): string => located(describe(cause, queues.hasCiphertext), causes);
-  if (causes.some((cause) => refusals.includes(cause))) {
-    return blame(BlameKind.OUTAGE, text(error));
+  const text = located(describe(causes.find(answerOf) ?? first, queues.hasCiphertext), causes);
+  if (causes.some((cause) => refusals.includes(cause) || isOutage(cause))) {
+    return blame(BlameKind.OUTAGE, text);
   }
-  const unanswered = unansweredIn(causes, work);
-  const [kind, culprit = first] = localBlame(causes, unanswered, work);
-  // The code of a database's error would hide these causes, which only the client knows.
-  const isDecided = kind === BlameKind.OUTAGE
-    ? causes.some((cause) => cause instanceof HandfastError && isOutage(cause))
-    : kind === BlameKind.UNKNOWN && branches.some(({ misuse }) => causes.includes(misuse));
-  // The refusal may come from another queue manager, or from a request outside of the transaction (P227).
-  const isMissing = queues.batchSizes.size > 0 && causes.some((cause) => isRefused(cause, RefusalCode.QUEUE_NOT_FOUND));
-  const conditions = isMissing ? [...unanswered, { condition: Condition.SCHEMA }] : unanswered;
-  const facts = isDecided ? [] : reportOf([...causes, ...branches.map(({ lostBy }) => lostBy)], conditions, work);
-  return blame(kind, text(culprit), facts);
+  return blame(BlameKind.UNKNOWN, text, reportOf(causes, Step.WORK, work));
+}
+
+/** Asks the server about the error of Handfast's statement. Returns undefined if that is no error of a database. */
+export async function classify(error: unknown, step: number, work: Work): Promise<Verdict | undefined> {
+  const told = blame(BlameKind.UNKNOWN, "", reportOf(causesOf(error), step, work, true));
+  return told.causes.length === 0
+    ? undefined
+    : work.session?.ask({ classify: { blame: told } }, "outcome", PATIENCE).catch(() => UNREACHABLE);
 }
 
 /** Returns the reasons of the aborted signals, which are the program's own wish. */
@@ -83,32 +84,54 @@ function wishesOf({ queues, server, lastError }: Work): unknown[] {
     .filter((reason) => reason === lastError || (reason as Error | null)?.name !== "TimeoutError");
 }
 
-/** Returns the lost connections and the timeouts of drivers. */
-function unansweredIn(causes: unknown[], { queues: { receivedBytes }, joins: { branches }, within }: Work): Facts[] {
-  // MariaDB drops the connection at a statement that is too large. Escaping can double the size of a value.
-  const lost = branches.filter(({ isLost }) => isLost).map(({ database, statementBytesMax }) => {
-    return { database, condition: 2 * receivedBytes > statementBytesMax ? Condition.OVERSIZED : Condition.CONNECTION };
+/** Returns the failures for which no database has given a code. */
+function conditionsIn(errors: unknown[], isOfDatabase: boolean, { queues, joins, databases }: Work): Facts[] {
+  const lost = joins.branches.filter(({ isLost }) => isLost).map(({ database, joining }) => {
+    // MariaDB drops the connection at a statement that is too large. Escaping can double the size of a value.
+    const isTooLarge = 2 * queues.receivedBytes > (joining.script.statementBytesMax || Infinity);
+    return { database, condition: isTooLarge ? Condition.OVERSIZED : Condition.CONNECTION };
   });
-  const conditions = causes.flatMap((cause) => conditionOf(cause, within?.isConnected === false) ?? []);
-  return [...lost, ...conditions.map((condition) => ({ condition }))];
+  const refused: unknown[] = joins.branches.flatMap(({ badValue }) => badValue ?? []);
+  return errors.flatMap((error): Facts | [] => {
+    if (isBadValue(error) || refused.includes(error)) {
+      return { condition: Condition.BAD_VALUE, database: databases[0]?.database };
+    }
+    // The refusal may come from another queue manager, or from a request outside of the transaction (P227).
+    const isMissing = queues.batchSizes.size > 0 && isRefused(error, RefusalCode.QUEUE_NOT_FOUND);
+    const condition = isMissing ? Condition.SCHEMA : conditionOf(error, isOfDatabase);
+    return condition === undefined ? [] : { condition };
+  }).concat(lost);
 }
 
-/** Returns the facts of the errors and the `unanswered` ones, with the resources that they may have come from. */
-export function reportOf(errors: unknown[], unanswered: Facts[], work: Work): DatabaseError[] {
-  const [{ queues, joins, databases }, began] = [work, work.deadline - work.timeout];
-  const refused: unknown[] = joins.branches.flatMap(({ badValue }) => badValue ?? []);
-  const hasBadValue = errors.some((error) => isBadValue(error) || refused.includes(error));
-  const badValues = hasBadValue ? [{ condition: Condition.BAD_VALUE, database: databases[0]?.database }] : [];
-  const facts: Facts[] = [...errors.flatMap((error) => answerOf(error) ?? []), ...badValues, ...unanswered];
-  return facts.slice(0, FACTS_MAX).map((each) => {
-    const { condition = Condition.ANSWERED, database = "", sqlstate = "", number = "", routine = "" } = each;
-    // An application may reach an ODBC resource with any driver.
-    const fitting = databases.filter((part) => part.database === database || part.database === "odbc");
-    // If the client hears all errors of a connection, it can tell them from those of another PostgreSQL.
-    const source = fitting.find((part) => !sqlstate || !part.errors || (part.errors.times.get(sqlstate) ?? 0) > began);
-    const message = queues.hasCiphertext ? "" : cut(each.message ?? "", FACT_BYTES_MAX);
-    return { condition, database, resource: source?.name ?? "", sqlstate, number, routine, message };
-  });
+/** Returns the facts of the errors and of lost connections. `isOfDatabase` is that of `conditionOf`. */
+export function reportOf(
+  errors: unknown[], step: number, work: Work, isOfDatabase = work.within?.isConnected === false,
+): DatabaseError[] {
+  const events = [...work.joins.branches.map(({ lostBy }) => lostBy), work.within?.errors?.idleTimeout];
+  const answers = [...errors, ...events].flatMap((error) => answerOf(error) ?? []);
+  const facts = [...answers, ...conditionsIn(errors, isOfDatabase, work)];
+  return facts.slice(0, FACTS_MAX).map((each) => onWire(each, step, work));
+}
+
+/** Adds the errors of the script's `undo` to a blame. */
+export function withUndoErrors(told: Blame, work: Work): Blame {
+  const answers = work.databases.flatMap(({ undoErrors }) => undoErrors).flatMap((error) => answerOf(error) ?? []);
+  return { ...told, causes: [...answers.map((each) => onWire(each, Step.ROLL_BACK, work)), ...told.causes] };
+}
+
+/** Adds the resource that an error may have come from, and withholds a text that may quote an encrypted message. */
+function onWire(facts: Facts, step: number, { queues, databases, deadline, timeout }: Work): DatabaseError {
+  const { condition = Condition.ANSWERED, database = "", sqlstate = "", number = "", routine = "" } = facts;
+  // An application may reach an ODBC resource with any driver.
+  const fitting = databases.filter((part) => part.database === database || part.database === "odbc");
+  // If the client hears all errors of a connection, it can tell them from those of another PostgreSQL.
+  const source = fitting.find(({ errors }) => !sqlstate || !errors || errors.hasSeen(sqlstate, deadline - timeout));
+  const [withheld, text] = [queues.hasCiphertext && (step === Step.WORK || step === Step.CLOSE), facts.message ?? ""];
+  const message = withheld ? (/handfast_[a-z_]+/.exec(text)?.[0] ?? "") : cut(text, FACT_BYTES_MAX);
+  // The server has written the SQL of an ODBC resource in its dialect.
+  const named = step !== Step.WORK && source?.database === "odbc" ? "" : database;
+  const resource = source?.name ?? "";
+  return { condition, database: named, resource, sqlstate, number, routine, message, step, withheld };
 }
 
 /** Returns the error that has aborted PostgreSQL's transaction if `error` is its consequence, and else `error`. */
@@ -141,5 +164,6 @@ function describe(error: unknown, hidesText: boolean): string {
   if (!hidesText || error instanceof BadSignature || error instanceof BadEncryption) {
     return error instanceof Error ? `${error.name}: ${textOf(error)}` : inspect(error, { breakLength: Infinity });
   }
-  return `${[error instanceof Error ? error.name : "Error", faultOf(error)?.code].join(" ").trim()}: ${HIDDEN}`;
+  const { sqlstate, number } = answerOf(error) ?? {};
+  return `${[error instanceof Error ? error.name : "Error", sqlstate ?? number].join(" ").trim()}: ${HIDDEN}`;
 }

@@ -5,21 +5,22 @@
 //    the only branch is finished after this request, during the coordinator's fsync, unless its marker row is early.
 // 3. The coordinator durably records that the last resource decides, and responds with `go` (P11). The client commits
 //    at that database. This commit is the decision.
-// 4. The client reports the result, and the coordinator responds with the outcome. If the result is uncertain, the
-//    coordinator queries the database itself (P12).
+// 4. The client reports the result, and the coordinator responds with the outcome. Unless an error proves a rollback,
+//    the coordinator queries the database itself (P12).
 //
 // With `within`, `prepare` takes the first two steps, the application's framework commits, and `report` takes the last.
 import { setTimeout as sleep } from "node:timers/promises";
 import { ignore, now } from "../concurrency.js";
 import type { Server } from "../connection/server.js";
 import { PATIENCE } from "../connection/session.js";
-import { Failure, type Branch } from "../databases/branch.js";
-import { isApparentOutage, isOutage } from "../databases/faults.js";
-import { EndedByProgram, Heuristic, ignoreRequestError, isRefused, RequestError, RolledBack } from "../errors.js";
-import { HandfastError, Refused, textOf, Unknown, unlessDone, type Outcome } from "../errors.js";
+import type { Branch } from "../databases/branch.js";
+import { EndedByProgram, Heuristic, ignoreRequestError, isOutage, isRefused, RequestError } from "../errors.js";
+import { HandfastError, Refused, RolledBack, textOf, Unknown, unlessDone, withAdvice } from "../errors.js";
+import type { Outcome } from "../errors.js";
 import { BlameKind, Heuristic as HeuristicKind, RefusalCode, TransactionOutcomeKind } from "../generated/wire.js";
-import type { Blame, Reply, TransactionOutcome } from "../generated/wire.js";
-import { blame, HIDDEN, NO_BLAME, ofBatch, reportOf } from "./blame.js";
+import { DatabaseErrorStep as Step, type Blame, type Go, type Reply } from "../generated/wire.js";
+import type { TransactionOutcome } from "../generated/wire.js";
+import { blame, HIDDEN, NO_BLAME, ofBatch, reportOf, withUndoErrors, type Verdict } from "./blame.js";
 import type { Within } from "./within.js";
 import type { Begun } from "./work.js";
 
@@ -36,10 +37,14 @@ const HEURISTICS: Record<number, string> = {
 const LEAVE_IT =
   "after join, leave COMMIT and ROLLBACK to Handfast and keep the connection open, " +
   "or use within for a framework that ends transactions itself";
+const ROWS_STAY = "Rows that are stored stay, nothing was sent, and received messages are dead-lettered";
 const STILL_OPEN = "the database's transaction is still open; end it before the transaction of Handfast";
 
-/** "counted": the server has postponed or dead-lettered the messages, or counted a failure. "delayed": see P132. */
-export type Effect = "none" | "counted" | "delayed";
+/**
+ * "counted": the server has postponed or dead-lettered the messages, or counted a failure. "delayed": see P132.
+ * "conflict": nothing has counted, and the work can be repeated at once.
+ */
+export type Effect = "none" | "counted" | "delayed" | "conflict";
 
 /** Ends one transaction. Only a report on its original session decides it (P11). */
 export class Ending {
@@ -49,8 +54,8 @@ export class Ending {
   #request: Promise<Reply> | undefined;
   /** The coordinator's latest answer about the outcome. */
   #answer: TransactionOutcome | undefined;
-  /** `go` has come for an early marker row, so the database may have committed whatever this client does. */
-  #mayCommit = false;
+  /** The server's verdict on the errors of databases, if it was told any. */
+  #verdict: Verdict | undefined;
   /** The coordinator learns of the rollback only after the body of `within`. */
   #isPostponed = false;
 
@@ -210,10 +215,7 @@ export class Ending {
       return {};
     });
     if (reply.go && last) {
-      for (const sql of reply.go.sql) {
-        await last.probe?.(sql).catch((cause: unknown) => this.#fail(last, new Failure(textOf(cause), { cause })));
-      }
-      return this.#decide(last, reply.go.verifies);
+      return this.#decide(last, reply.go);
     }
     // No `go` came, and a late one is ignored: the last resource rolls back (P21).
     await this.#rollBackDatabases();
@@ -242,19 +244,27 @@ export class Ending {
   }
 
   /** Commits at the last resource after `go`, and reports the result. */
-  async #decide(last: Branch, isVerified: boolean): Promise<Outcome> {
-    this.#mayCommit = last.hasEarlyMarker;
-    const decision = await last.commit().catch((failure: unknown) => this.#fail(last, failure));
-    const [committed, error] = [decision.committed && !isVerified, decision.error];
-    const outcome = await this.#report(decision.committed, isVerified);
-    if (outcome.state === "rolled-back" && committed) {
-      return { state: "heuristic", reason: `${last.name} has committed, and the coordinator has rolled back` };
+  async #decide(last: Branch, { sql, verifies }: Go): Promise<Outcome> {
+    try {
+      await last.commit(sql);
+    } catch (cause) {
+      // The coordinator can read the outcome only once the connection has left its transaction (P21).
+      await this.#rollBackDatabases();
+      const reason = `${last.name} could not commit: ${textOf(cause)}`;
+      const told = this.#forMessages(blame(BlameKind.UNKNOWN, reason, reportOf([cause], Step.COMMIT, this.work, true)));
+      this.outcome = await this.#report(false, verifies, withUndoErrors(told, this.work));
+      if (this.outcome.state === "rolled-back") {
+        throw this.#rolledBack(reason, cause);
+      }
+      return this.outcome;
     }
-    const hasCause = outcome.state === "rolled-back" && error;
-    return hasCause ? { state: "rolled-back", reason: `${last.name} could not commit: ${error}` } : outcome;
+    const outcome = await this.#report(true, verifies);
+    return outcome.state === "rolled-back" && !verifies
+      ? { state: "heuristic", reason: `${last.name} has committed, and the coordinator has rolled back` }
+      : outcome;
   }
 
-  async #report(committed: boolean, isVerified = false): Promise<Outcome> {
+  async #report(committed: boolean, isVerified = false, told?: Blame): Promise<Outcome> {
     const { session, id: gtrid, joins: { branches, remotes, isShared }, within, worker } = this.work;
     // Any other party keeps its locks until the outcome, and the next transaction could wait for them.
     const isAlone = branches.length === (within ? 0 : 1) && remotes.length === 0 && !isShared;
@@ -263,8 +273,9 @@ export class Ending {
       return { state: "committed", reason: "" };
     }
     const until = now() + PATIENCE;
-    const report = session.ask({ reportOutcome: { gtrid, committed } }, "outcome", PATIENCE);
+    const report = session.ask({ reportOutcome: { gtrid, committed, blame: told } }, "outcome", PATIENCE);
     const answer = await report.catch(ignoreRequestError);
+    this.#noteVerdict(answer);
     if (within && answer?.databaseOpen) {
       within.isLeftOpen = true;
     }
@@ -318,8 +329,13 @@ export class Ending {
       const remedy = this.work.within ? order : LEAVE_IT;
       return new EndedByProgram(`the program has committed the database alone. ${effect}; ${remedy}`, id, { cause });
     }
-    const text = `rolled back: ${reason}${this.#isOpen ? `; ${STILL_OPEN}` : ""}`;
-    return new RolledBack(text, id, { cause, retryable: !this.#isOpen });
+    const { advice, retryable = true } = this.#verdict ?? {};
+    if (this.#isRejectedByServer) {
+      return new EndedByProgram(withAdvice(`${reason || textOf(cause)}. ${ROWS_STAY}`, advice), id, { cause });
+    }
+    const text = withAdvice(`rolled back: ${reason}`, this.#isOpen ? STILL_OPEN : advice);
+    // The messages of a batch return one at a time.
+    return new RolledBack(text, id, { cause, retryable: !this.#isOpen && (retryable || this.work.queues.hasBatch) });
   }
 
   #unknown(): Unknown {
@@ -335,22 +351,14 @@ export class Ending {
     return new RolledBack(`rolled back: ${cause.message}`, this.work.id, { cause, retryable });
   }
 
-  /** Rolls back after a database has failed. */
-  async #fail(branch: Branch, failure: unknown): Promise<never> {
-    const { id, queues: { hasBatch, hasCiphertext } } = this.work;
-    if (!(failure instanceof Failure)) {
-      throw failure;
-    }
-    await this.#rollBackOrReject(failure.cause);
-    const isApparent = isApparentOutage(failure.cause) && !branch.errors?.idleTimeout;
-    // An error does not count against the messages if the database is unhealthy (P22).
-    const kind = isApparent || (failure.kind === BlameKind.MESSAGE && branch.isLost) ? BlameKind.OUTAGE : failure.kind;
-    const reason = `${branch.name} could not commit: ${failure.message}`;
-    const causes = failure.isOfWork && !branch.isLost ? reportOf([failure.cause], [], this.work) : [];
-    const text = hasCiphertext ? `${branch.name} could not commit: ${HIDDEN}` : reason;
-    await this.#tellRollback(blame(kind, text, causes), reason);
-    const retryable = failure.retryable && (kind !== BlameKind.MESSAGE || hasBatch);
-    throw new RolledBack(`rolled back: ${reason}`, id, { cause: failure.cause, retryable });
+  /** Rolls back after a database has failed to finish its work. */
+  async #fail(branch: Branch, cause: unknown): Promise<never> {
+    await this.#rollBackOrReject(cause);
+    const reason = `${branch.name} could not commit: ${textOf(cause)}`;
+    const text = this.work.queues.hasCiphertext ? `${branch.name} could not commit: ${HIDDEN}` : reason;
+    const causes = reportOf([cause], Step.CLOSE, this.work, true);
+    await this.#tellRollback(blame(BlameKind.UNKNOWN, text, causes), reason, cause);
+    throw this.#rolledBack(reason, cause);
   }
 
   async #rejectIfClosed(): Promise<void> {
@@ -368,9 +376,7 @@ export class Ending {
     const { id, joins: { branches } } = this.work;
     const names = branches.filter((branch) => branch.isGone).map((branch) => branch.name);
     if (names.length > 0) {
-      const effect = "Rows that it has committed stay, nothing was sent, and received messages are dead-lettered";
-      const hints = branches.map((branch) => branch.goneHint).join("");
-      const reason = `the transaction was ended by the program at ${names.join(", ")}.${hints} ${effect}; ${LEAVE_IT}`;
+      const reason = `the transaction was ended by the program at ${names.join(", ")}. ${ROWS_STAY}; ${LEAVE_IT}`;
       await this.#sendRollback(blame(BlameKind.REJECT, reason), reason, cause);
       throw new EndedByProgram(reason, id, { cause });
     }
@@ -390,8 +396,27 @@ export class Ending {
   }
 
   #tellRollback(told: Blame, reason: string, cause?: unknown): Promise<void> {
-    const { hasBatch } = this.work.queues;
-    return this.#sendRollback(this.#isBlameless ? NO_BLAME : hasBatch ? ofBatch(told) : told, reason, cause);
+    return this.#sendRollback(this.#forMessages(told), reason, cause);
+  }
+
+  /** Adapts a blame to a group or a batch. Its causes stay, because they can show that rows are stored. */
+  #forMessages(told: Blame): Blame {
+    if (this.#isBlameless) {
+      return { ...NO_BLAME, causes: told.causes };
+    }
+    return this.work.queues.hasBatch ? ofBatch(told) : told;
+  }
+
+  #noteVerdict(answer: TransactionOutcome | undefined): void {
+    if (answer?.blame) {
+      this.#verdict = answer;
+      const outage = answer.delayed ? "delayed" : answer.conflict ? "conflict" : "none";
+      this.effect = answer.blame.kind === BlameKind.OUTAGE ? outage : effectOf(answer.blame);
+    }
+  }
+
+  get #isRejectedByServer(): boolean {
+    return this.#verdict?.blame?.kind === BlameKind.REJECT;
   }
 
   /**
@@ -405,14 +430,14 @@ export class Ending {
       [this.#isPostponed, this.outcome] = [true, { state: "rolled-back", reason }];
       return;
     }
-    const told = this.#blameOr(given);
+    const told = withUndoErrors(this.#blameOr(given), this.work);
     this.effect = effectOf(told);
     if (within?.stage === "preparing") {
       // The framework has yet to roll back.
       within.blame = told;
       return;
     }
-    const [mayCommit, ahead] = [this.#mayCommit || within?.mayCommit, within?.endsAhead];
+    const { mayCommit, endsAhead: ahead } = within ?? {};
     const isChecked = within !== undefined || branches.some((branch) => branch.hasEarlyMarker);
     // The coordinator refuses a rollback between a commit request and its `go` (P11), and after that request it alone
     // decides the other queue managers. It also keeps their messages locked until it has checked an early marker row.
@@ -420,7 +445,7 @@ export class Ending {
     const until = now() + PATIENCE;
     const rollback = { gtrid, blame: told, ahead, byDependent: this.work.dependent > 0 };
     this.#answer = (await session.exchange({ rollback }, PATIENCE).catch(ignoreRequestError))?.outcome;
-    this.effect = this.#answer?.delayed ? "delayed" : effectOf(this.#answer?.blame ?? told);
+    this.#noteVerdict(this.#answer);
     if (mayCommit) {
       this.outcome = ahead ? UNDECIDED : await this.#decided(this.#answer, until);
       if (ahead || this.outcome.state === "committed") {
@@ -432,8 +457,8 @@ export class Ending {
     } else if (within && !ahead) {
       this.#answer ??= await answerAbout(server, gtrid, until - now()).catch(ignoreRequestError);
     }
-    this.outcome = { state: "rolled-back", reason };
-    if (this.#answer?.rowsStored) {
+    this.outcome = { state: "rolled-back", reason: reason || (this.#verdict?.advice ?? "") };
+    if (this.#answer?.rowsStored || (this.#isRejectedByServer && told.kind !== BlameKind.REJECT)) {
       throw this.#rolledBack(reason, cause);
     }
     if (isChecked && !this.#answer && !ahead) {

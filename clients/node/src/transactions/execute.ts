@@ -10,8 +10,15 @@ import { causesOf } from "./blame.js";
 /** Runs one SQL statement without parameters in the framework's open transaction. */
 export type Execute = (sql: string) => unknown;
 
-/** Closes a connection to MariaDB or MySQL. PostgreSQL's transaction has failed already. */
-export const KILL = "KILL CONNECTION_ID()";
+/**
+ * These prevent a commit, also while the server is away. The first closes a connection to MariaDB or MySQL, and the
+ * others violate a deferred foreign key at SQLite. PostgreSQL's transaction has failed already.
+ */
+const PREVENT_COMMIT = [
+  "KILL CONNECTION_ID()",
+  "CREATE TEMP TABLE handfast_failed (id PRIMARY KEY, other REFERENCES handfast_failed DEFERRABLE INITIALLY DEFERRED)",
+  "INSERT INTO temp.handfast_failed VALUES (1, 2)",
+];
 
 function isOfPrisma(resultOrError: unknown): boolean {
   return Object.prototype.toString.call(resultOrError).startsWith("[object Prisma");
@@ -33,16 +40,20 @@ export async function runStatement(execute: Execute, sql: string): Promise<boole
   if (isOfPrisma(result)) {
     // Prisma's promise starts when it is awaited, so this gives it a batch of its own.
     await setImmediate();
-    await result;
-    return true;
   }
+  await result;
+  return isOfPrisma(result);
+}
+
+/** Like `runStatement`, in a tick in which the application may run statements too. */
+export async function runBesideOthers(execute: Execute, sql: string): Promise<void> {
+  let result: unknown;
   try {
-    await result;
-    return false;
+    await runStatement(() => (result = execute(sql)), sql);
   } catch (error) {
     // The function has hidden Prisma's promise, so the statement may have shared a batch.
-    if (causesOf(error).some(isOfPrisma)) {
-      await setImmediate().then(() => execute(KILL)).catch(ignore);
+    for (const each of !isOfPrisma(result) && causesOf(error).some(isOfPrisma) ? PREVENT_COMMIT : []) {
+      await setImmediate().then(() => execute(each)).catch(ignore);
     }
     throw error;
   }

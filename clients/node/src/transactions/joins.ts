@@ -3,12 +3,13 @@ import { asOptions, asText, optional } from "../arguments.js";
 import { ignore, Interrupt, now, schedule, watch, within } from "../concurrency.js";
 import type { Session } from "../connection/session.js";
 import { Joining, type Branch } from "../databases/branch.js";
-import { asIsolation, joinDatabase, type JoinOptions } from "../databases/join.js";
+import { asIsolation, joinDatabase, refuseJoin, type JoinOptions } from "../databases/join.js";
 import { HandfastError, JoinError, JoinMisuse, Refused, Unreadable } from "../errors.js";
-import { EnlistMarker, type Anchor, type Enlisted, type Resource } from "../generated/wire.js";
+import { EnlistMarker, type Anchor, type Enlist, type Enlisted, type Resource } from "../generated/wire.js";
 import { TIMED_OUT } from "./blame.js";
 import { RemoteBranch } from "./remote.js";
 import type { Work } from "./work.js";
+import type { Described } from "./worker-part.js";
 
 export class Joins {
   readonly branches: Branch[] = [];
@@ -39,9 +40,10 @@ export class Joins {
         const remedy = "pass its connection on instead of joining again";
         throw new JoinMisuse(`${name} has joined the transaction already; ${remedy}`);
       }
-      const { resource, sql } = await this.#enlistJoined(begun.session, name);
-      const joining = new Joining(resource, begun, isolation, sql);
-      const branch = await work.essential(`joining ${name}`, () => joinDatabase(joining, source));
+      const { resource, script } = await this.#enlistJoined(begun.session, name);
+      const branch = await work.essential(`joining ${name}`, () =>
+        joinDatabase(new Joining(resource, script ?? refuseJoin(resource), begun, isolation), source),
+      );
       this.branches.push(branch);
       this.#revokeUnlessEnded(branch);
       return branch.connection;
@@ -86,29 +88,29 @@ export class Joins {
 
   /** Sends the enlist of a `within` that is the next call, so that it overlaps with the framework's BEGIN. */
   enlistAhead(resource: string): void {
-    const enlist = { gtrid: this.work.id ?? "", resource, marker: EnlistMarker.WITHIN };
-    this.#enlisting = this.work.session?.ask({ enlist }, "enlisted");
+    this.#enlisting = this.work.session?.ask({ enlist: this.#requestFor(resource, EnlistMarker.WITHIN) }, "enlisted");
     this.#enlisting?.catch(ignore);
   }
 
-  async enlist(session: Session, name: string, marker?: number, anchor?: Anchor): Promise<Required<Enlisted>> {
+  async enlist(session: Session, name: string, marker?: number, anchor?: Anchor): Promise<Described> {
     await this.#prepareForOthers(session);
     return this.#requestEnlist(session, name, marker, anchor);
   }
 
-  async #enlistJoined(session: Session, name: string): Promise<{ resource: Resource; sql?: string[] }> {
+  async #enlistJoined(session: Session, name: string): Promise<Described> {
     const series = this.work.worker?.series;
     const isFirst = this.work.databases.length + this.remotes.length === 0 && !this.isShared;
-    const known = isFirst && series?.last?.session === session ? series.last.resource : undefined;
-    if (known?.name === name) {
-      this.unenlisted = known.kind === "postgres-marker" ? known : undefined;
-      return this.unenlisted ? { resource: known } : await this.#requestEnlist(session, name, EnlistMarker.JOINED);
+    const known = isFirst && series?.last?.session === session ? series.last.enlisted : undefined;
+    if (known?.resource.name === name) {
+      // The server must know of an early marker row.
+      this.unenlisted = known.script?.mark.length === 0 ? known.resource : undefined;
+      return this.unenlisted ? known : await this.#requestEnlist(session, name, EnlistMarker.JOINED);
     }
-    const { resource, sql } = await this.enlist(session, name, EnlistMarker.JOINED);
-    if (series && resource.kind.endsWith("-marker")) {
-      series.last = { session, resource };
+    const enlisted = await this.enlist(session, name, EnlistMarker.JOINED);
+    if (series && enlisted.script?.commit.length) {
+      series.last = { session, enlisted };
     }
-    return { resource, sql };
+    return enlisted;
   }
 
   /** Takes back a worker's shortcuts, which hold only for a transaction with its usual database and no other party. */
@@ -125,9 +127,15 @@ export class Joins {
     }
   }
 
-  async #requestEnlist(session: Session, name: string, marker?: number, anchor?: Anchor): Promise<Required<Enlisted>> {
-    const { work } = this;
-    const enlist = { gtrid: work.id ?? "", resource: name, dependent: work.dependent, marker, anchor };
+  #requestFor(resource: string, marker: number | undefined): Partial<Enlist> {
+    const { id, dependent, worker, millisecondsLeft } = this.work;
+    // Zero asks for no guards.
+    const limitMs = marker === EnlistMarker.WITHIN && worker?.hasAdapter ? Math.max(1, millisecondsLeft) : 0;
+    return { gtrid: id ?? "", resource, dependent, marker, script: true, limitMs };
+  }
+
+  async #requestEnlist(session: Session, name: string, marker?: number, anchor?: Anchor): Promise<Described> {
+    const [{ work }, enlist] = [this, { ...this.#requestFor(name, marker), anchor }];
     const late = (): Error => new JoinError(`${name} takes no more transactions for now`, { retryable: true });
     try {
       const asked = this.#enlisting ?? session.wait({ enlist }, "enlisted", [work.interrupt]);

@@ -4,6 +4,7 @@ import { EndedByProgram, HandfastError, RolledBack } from "../errors.js";
 import { BlameKind } from "../generated/wire.js";
 import type { Anchor } from "./anchors.js";
 import type { Execute } from "./execute.js";
+import { PendingPromises } from "./pending.js";
 import { Within } from "./within.js";
 import { HAS_ENDED, type Work } from "./work.js";
 
@@ -17,6 +18,8 @@ export async function runWithin<T, Handle>(
   endsAhead: boolean,
   anchor?: Anchor,
 ): Promise<T> {
+  using pending = work.worker && new PendingPromises();
+  const earlier = work.within;
   try {
     if (work.within && !work.hasEnded) {
       work.within.watch.needsCheck = true;
@@ -30,7 +33,7 @@ export async function runWithin<T, Handle>(
     // A rollback during the opening SQL may have found no marker row, and returned the messages.
     work.checkActive();
     const result = await part.watch.run(async () => {
-      const returned = await body(tx);
+      const returned = await (pending ? pending.track(() => body(tx)) : body(tx));
       part.watch.needsCheck ||= (work.isBusy || work.fault !== undefined) && !part.needsClosing;
       // A probe follows this error, and could outlast the call.
       work.checkAwaited();
@@ -45,6 +48,7 @@ export async function runWithin<T, Handle>(
     if (failure ?? work.hasEnded) {
       throw failure ?? new HandfastError(HAS_ENDED);
     }
+    await part.commit();
     part.stage = "returned";
     return result;
   } catch (error) {
@@ -52,6 +56,10 @@ export async function runWithin<T, Handle>(
     // The program may go on for long, and the server's timeout would return the messages.
     if (work.within?.blame?.kind === BlameKind.REJECT && !work.hasEnded) {
       await work.newEnding()?.rollBackAhead();
+    }
+    // A second call leaves the session to the first, whose body may be running.
+    if (pending && work.within && !earlier) {
+      await ((await pending.remain()) ? work.within.abort(error) : work.within.rollBack(error));
     }
     throw error;
   }

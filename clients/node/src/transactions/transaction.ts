@@ -16,7 +16,7 @@ import type { Execute } from "./execute.js";
 import { shortened } from "./location.js";
 import type { ReceiveOptions } from "./queue-calls.js";
 import { runWithin } from "./run-within.js";
-import { noteClientWithin, warnIfUnjoined } from "./unjoined.js";
+import { refuseIfUnjoined } from "./unjoined.js";
 import { TIMEOUT, Work } from "./work.js";
 
 export interface TransactionOptions {
@@ -62,19 +62,19 @@ export class Queues {
     return this.#work.call(() => this.#work.queues.receiveAt(this.#remote, queue, place));
   }
 
-  /** Sends a message, which becomes visible with the commit, and returns its ID. A refusal does no harm. */
+  /** Sends a message with the commit, and returns its ID. After a failed send or move, only a rollback is left. */
   send(queue: string, message: Sendable, options: TransactionSendOptions = {}): Promise<string> {
-    return this.#work.call(() => this.#work.queues.send(this.#remote, queue, [message], options).then(onlyId));
+    return this.#work.send(() => this.#work.queues.send(this.#remote, queue, [message], options).then(onlyId));
   }
 
   /** Sends several messages in order with one request, and returns their IDs. */
   sendMany(queue: string, messages: Iterable<Sendable>, options: TransactionSendOptions = {}): Promise<string[]> {
-    return this.#work.call(() => this.#work.queues.send(this.#remote, queue, messages, options));
+    return this.#work.send(() => this.#work.queues.send(this.#remote, queue, messages, options));
   }
 
   /** Sends to the response queue of a received request. Returns the reply's ID, or null if there is no such queue. */
   reply(request: Received, message: Sendable, options: ProtectOptions = {}): Promise<string | null> {
-    return this.#work.call(() => this.#work.queues.reply(this.#remote, request, message, options));
+    return this.#work.send(() => this.#work.queues.reply(this.#remote, request, message, options));
   }
 
   /** Cancels a scheduled message with the commit. It is refused if the message is due already. */
@@ -85,13 +85,13 @@ export class Queues {
   /** Moves a received message to `queue` with the commit. It keeps its ID, body and properties. */
   moveTo(message: Received, queue: string): Promise<void> {
     const work = this.#work;
-    return work.call(async () => work.queues.move(this.#remote, message, { queue: asQueue("queue", queue) }));
+    return work.send(async () => work.queues.move(this.#remote, message, { queue: asQueue("queue", queue) }));
   }
 
   /** Dead-letters one received message with the commit. The rest of the transaction continues. */
   rejectMessage(message: Received, reason: string): Promise<void> {
     const [work, remote] = [this.#work, this.#remote];
-    return work.call(async () => work.queues.move(remote, message, { rejected: shortened(asText("reason", reason)) }));
+    return work.send(async () => work.queues.move(remote, message, { rejected: shortened(asText("reason", reason)) }));
   }
 }
 
@@ -121,13 +121,14 @@ export class Transaction extends Queues {
    *
    * A pool lends one connection. If other code has left a transaction open on it, the client closes it, emits a process
    * warning and takes another, up to ten times. A connection that you release to its pool returns there at the end.
-   * `isolation` saves a round trip on PostgreSQL, as `multipleStatements` does with mysql2.
+   * `multipleStatements` saves round trips with mysql2.
    *
-   * At the timeout, the client closes the connection, which frees its locks once a running statement has finished. A
-   * SQLite `Database` is rolled back instead, and only reads until the transaction's function has ended.
+   * At the timeout, the client closes the connection, and the database ends a running statement. A SQLite `Database` is
+   * rolled back instead, and only reads until the transaction's function has ended.
    *
-   * PostgreSQL refuses your own `COMMIT`, and further statements then throw `EndedByProgram`. The messages return if
-   * your function throws. If it returns, or has stored rows or closed the connection, they become dead letters.
+   * PostgreSQL, MariaDB and SQLite refuse your own `COMMIT`. PostgreSQL also rolls back, and further statements throw
+   * `EndedByProgram`. If your function returns after the end of the database's transaction, or has stored rows or
+   * closed the connection, the messages become dead letters.
    */
   join<Source extends object>(name: string, source: Source, options: JoinOptions = {}): Promise<Joined<Source>> {
     return this.#work.call(() => this.#work.joins.join(name, source, options)) as Promise<Joined<Source>>;
@@ -166,7 +167,7 @@ export class Transaction extends Queues {
    * refuses it, the commit throws `RolledBack`.
    */
   sendWithCommit(queue: string, message: Sendable, options: ScheduleOptions = {}): Promise<void> {
-    return this.#work.call(() => this.#work.queues.sendWithCommit(queue, message, options));
+    return this.#work.send(() => this.#work.queues.sendWithCommit(queue, message, options));
   }
 
   /** Returns a token with which one other process can join. The commit rolls back unless that has finished. */
@@ -241,8 +242,8 @@ export function transactWithin<T>(
   return server.call(async () => {
     const work = workOf(server, options);
     asFunction("body", body);
-    const anchor = server.anchors.set(asText("name", name), asFunction("execute", execute));
-    noteClientWithin(name);
+    refuseIfUnjoined(asText("name", name));
+    const anchor = server.anchors.set(name, asFunction("execute", execute));
     let result: T;
     try {
       result = await runWithin(work, name, execute, body, new Transaction(work), true, anchor);
@@ -268,6 +269,6 @@ export function transact<T>(
   return server.call(async () => {
     asFunction("the first argument of transaction", run);
     const work = workOf(server, options, lend);
-    return Span.process(work, () => warnIfUnjoined(work, () => work.run(() => run(new Transaction(work)))));
+    return Span.process(work, () => work.run(() => run(new Transaction(work))));
   });
 }

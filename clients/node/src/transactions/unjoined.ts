@@ -1,30 +1,16 @@
-// Warns of a transaction that receives, and whose function writes only through a client's `within`.
+// Refuses a client's `within` in a transaction that has received a message, and has not joined that database.
 import { AsyncLocalStorage } from "node:async_hooks";
+import { JoinMisuse } from "../errors.js";
 import type { Work } from "./work.js";
 
-/** The mistake shows at once, so only the first transactions pay for the check. */
-let checksLeft = 100;
-const resources = new AsyncLocalStorage<Set<string>>();
+/** The transaction whose function is running. The function's timers and sockets keep it after its end. */
+export const enclosing = new AsyncLocalStorage<Work>();
 
-export function noteClientWithin(name: string): void {
-  resources.getStore()?.add(name);
-}
-
-export function warnIfUnjoined<T>(work: Work, run: () => Promise<T>): Promise<T> {
-  return checksLeft > 0 ? runChecked(work, run) : run();
-}
-
-async function runChecked<T>(work: Work, run: () => Promise<T>): Promise<T> {
-  const used = new Set<string>();
-  const result = await resources.run(used, run);
-  const name = [...used].find((each) => !work.databases.some((database) => database.name === each));
-  if (name !== undefined && work.queues.batchSizes.size > 0 && checksLeft > 0) {
-    checksLeft = 0;
-    const problem = `a transaction has received a message, and has used only the client's within at ${name}`;
-    process.emitWarning(`${problem}, so a redelivery repeats its rows and sends; put that work inside of tx.within`);
+export function refuseIfUnjoined(name: string): void {
+  const work = enclosing.getStore();
+  if (work && !work.hasEnded && work.queues.batchSizes.size > 0 && !work.databases.some((each) => each.name === name)) {
+    const problem = `this transaction has received a message, and has not joined ${name}`;
+    const remedy = "give the handler the option within or join, or call tx.within first";
+    throw new JoinMisuse(`${problem}, so a redelivery would repeat the rows and sends of hf.within; ${remedy}`);
   }
-  if (work.id !== null && --checksLeft <= 0) {
-    resources.disable();
-  }
-  return result;
 }

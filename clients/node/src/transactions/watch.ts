@@ -6,8 +6,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { ignore, now, settles } from "../concurrency.js";
 import { STATEMENTS_WITHIN } from "../databases/branch.js";
-import { isReleased } from "../databases/facts.js";
-import { showsOutage } from "../databases/faults.js";
+import { conditionOf, isReleased } from "../databases/facts.js";
 import { HandfastError } from "../errors.js";
 import { BlameKind } from "../generated/wire.js";
 import { causesOf } from "./blame.js";
@@ -48,9 +47,9 @@ export class Watch {
     const patience = this.within.isPrisma ? Infinity : STATEMENTS_WITHIN;
     [this.body, this.#waitsEnd] = ["running", this.work.waitsEnd];
     const running = body()
-      .catch(async (error: unknown) => {
+      .catch((error: unknown) => {
         this.#failure = error;
-        throw this.isOver ? error : await this.within.errorFor(error);
+        throw error;
       })
       .finally(() => (this.body = "ended"));
     const failed = running.then(() => false, () => true);
@@ -141,7 +140,7 @@ export class Watch {
         return !isOpen;
       }
       // In an outage, the probe waits for a frozen database. As in P129, a lost connection is an ordinary failure.
-      const isLost = (error: unknown): boolean => causesOf(error).some((one) => showsOutage(one) && !isReleased(one));
+      const isLost = (error: unknown) => causesOf(error).some((each) => conditionOf(each, true) && !isReleased(each));
       if (await this.within.probe().then(() => false, isLost)) {
         return false;
       }

@@ -2,46 +2,24 @@
 // supplies the SQL, which inserts the marker row before the work, and later reads what has become of that row.
 import { setImmediate } from "node:timers/promises";
 import { ignore } from "../concurrency.js";
-import { databaseOf, isFailedRelease, isReleased, type Database } from "../databases/facts.js";
-import { faultOf, isApparentOutage, lacksPrivilege, showsOutage } from "../databases/faults.js";
+import { answerOf, conditionOf, databaseOf, isReleased, type Database } from "../databases/facts.js";
 import { PostgresErrors } from "../databases/postgres-errors.js";
 import { EndedByProgram, JoinError, RolledBack, textOf } from "../errors.js";
-import { BlameKind, EnlistMarker, type Blame, type Enlisted } from "../generated/wire.js";
+import { BlameKind, DatabaseErrorStep as Step, EnlistMarker, type Blame, type Enlisted } from "../generated/wire.js";
 import type { Anchor } from "./anchors.js";
-import { blame, causesOf } from "./blame.js";
-import { KILL, pgClientOf, runStatement, type Execute } from "./execute.js";
+import { blame, causesOf, classify } from "./blame.js";
+import { pgClientOf, runStatement, type Execute } from "./execute.js";
 import { Watch } from "./watch.js";
 import type { Work } from "./work.js";
 
 /** Counts the savepoints that the opening SQL has released at MariaDB and MySQL, on any connection. */
 let releases = 0;
 
-/** MariaDB and MySQL refuse this in a transaction, which stays intact. Outside of one it has no effect on a writer. */
-const OUTSIDE_ONLY = "SET TRANSACTION READ WRITE";
-/** The release fails outside of a transaction. */
-const INSIDE_ONLY = ["SAVEPOINT handfast_group", "RELEASE SAVEPOINT handfast_group"];
-/** MySQL's error for a prepared SAVEPOINT. */
-const UNPREPARABLE = "1295";
-/** The class of SQLSTATEs with which the closing SQL of an ODBC resource reports that the marker row is gone. */
-const CONSTRAINT_VIOLATED = "23";
-/**
- * These roll back, and make the connection refuse further statements. After a plain ROLLBACK, those would commit by
- * themselves. PostgreSQL keeps its session, because pg ends the process at the loss of one that has no listener.
- */
-const ABORT: Partial<Record<Database, string>> = {
-  postgres: "SELECT pg_catalog.current_setting('the handler has exceeded its timeout')",
-  mysql: KILL,
-};
 const AT_COPY = /this is a copy of the database that the Handfast server uses, in transaction \d+/;
 const LET_ERRORS_LEAVE =
   "let errors of the database leave the body, and check that the function of within runs its SQL";
 const AWAIT_WITHIN =
   "throw instead of calling the ORM's commit or rollback, await within, and put no Promise.race around it";
-
-/** Whether a client's `within` or a nested transaction has failed as it does if no transaction is open. */
-function suggestsEnd(error: unknown): boolean {
-  return error instanceof EndedByProgram || (error instanceof JoinError && !error.retryable) || isFailedRelease(error);
-}
 
 /**
  * Whether a statement of Handfast has found Prisma's transaction ended. Prisma does not stop a nested write at its
@@ -64,7 +42,6 @@ export class Within {
   /** The blame for a failure of the prepare, which the transaction's end reports. */
   blame: Blame | undefined;
   database: Database | undefined;
-  enlisted: Enlisted | undefined;
   /** The prepare cannot see the marker row, so only the closing SQL finds it absent. */
   needsClosing = false;
   /** The probe after a failed body has got an answer, so a socket's error in that body was another service's. */
@@ -75,6 +52,12 @@ export class Within {
   readonly watch: Watch;
   /** The SQL function has returned a promise of Prisma. */
   isPrisma = false;
+  /** The errors of the script's `undo`, which can show that rows are stored. */
+  readonly undoErrors: unknown[] = [];
+  /** The failure after which the session was ended. The framework then reports only that its rollback has failed. */
+  endedAfter: unknown;
+  #enlisted: Enlisted | undefined;
+  #aborting: Promise<void> | undefined;
 
   /** `endsAhead`: the transaction ends with `within`, while the database's transaction is still open. */
   constructor(
@@ -93,7 +76,7 @@ export class Within {
       const { session } = await this.work.begin();
       const enlisted = await this.work.joins.enlist(session, this.name, EnlistMarker.WITHIN, this.anchor?.values);
       await this.anchor?.noteEnlisted(session, enlisted.resource);
-      [this.enlisted, this.needsClosing] = [enlisted, enlisted.needsClosing];
+      [this.#enlisted, this.needsClosing] = [enlisted, enlisted.needsClosing];
       this.database = databaseOf(enlisted.resource.kind);
       return enlisted.sql;
     } catch (error) {
@@ -106,6 +89,9 @@ export class Within {
   async open(statements: string[]): Promise<void> {
     try {
       await this.anchor?.confirm();
+      for (const sql of this.#enlisted?.script?.settings ?? []) {
+        await ownTick().then(() => this.execute(sql)).catch(ignore);
+      }
       const before = releases;
       for (const sql of statements) {
         await ownTick();
@@ -113,11 +99,12 @@ export class Within {
       }
     } catch (cause) {
       // The application may look for the driver's own error, in order to retry after a conflict.
-      const causes = causesOf(cause);
-      if (causes.some(showsOutage) || (cause instanceof JoinError && cause.retryable)) {
+      const verdict = await classify(cause, Step.OPEN, this.work);
+      if (verdict?.retryable ?? (cause instanceof JoinError && cause.retryable)) {
         throw cause;
       }
-      const problem = errorAtCopy(cause) ?? `${textOf(cause)}; ${this.#remedyFor(causes)}`;
+      const remedy = `give within a function that runs plain SQL in an open transaction at ${this.name}, not on a pool`;
+      const problem = errorAtCopy(cause) ?? `${textOf(cause)}; ${verdict?.advice ? verdict.advice : remedy}`;
       throw new JoinError(`${this.name} cannot join: ${problem}`, { cause });
     }
   }
@@ -129,7 +116,7 @@ export class Within {
       await this.probe();
       this.isConnected = true;
     } catch (cause) {
-      this.isConnected = causesOf(cause).some((each) => faultOf(each)?.isOutage === false);
+      this.isConnected = causesOf(cause).some(answerOf);
       if (showsEndByPrisma(cause)) {
         const error = this.#rejectForPrisma(failure ?? cause);
         await this.work.newEnding()?.rollBackAhead();
@@ -143,41 +130,49 @@ export class Within {
     await this.#run(statements);
   }
 
-  /**
-   * Keeps a group from going on outside of its transaction at MariaDB and MySQL. There, a check after its failure could
-   * not tell that from a deadlock, which ends the transaction too.
-   */
-  async checkBetweenCalls(): Promise<void> {
-    if (this.database === "mysql") {
-      await this.runBetweenCalls(INSIDE_ONLY).catch((cause: unknown) => {
-        throw new EndedByProgram(this.#problem, null, { cause });
-      });
-    }
-  }
-
   /** Follows a group's failure. If an earlier call has ended the ORM's transaction, later ones have committed alone. */
   async rejectIfEndedBefore(error: unknown): Promise<void> {
-    // In the other cases, an absent marker row would not show that a call has ended the transaction.
-    if (this.database !== "mysql" && !causesOf(error).some((each) => isReleased(each) || faultOf(each)?.isOutage)) {
+    const causes = causesOf(error);
+    // A script that rolls back has turned autocommit off. TypeORM hides why it has released its connection.
+    if (this.#enlisted?.script?.rollBack.length || causes.some(isReleased)) {
+      return;
+    }
+    // A deadlock removes the marker row too, and only PostgreSQL then refuses the probe.
+    if (this.database === "postgres" || !(await classify(causes.find(answerOf), Step.WORK, this.work))?.retryable) {
       await this.rejectIfGone(await this.work.newEnding()?.checkMarker());
     }
   }
 
-  /** Starts to free the locks and messages of a body that hangs. Returns false if the database has no safe way. */
-  abort(): boolean {
-    const sql = this.database && ABORT[this.database];
-    if (sql) {
-      this.#run([sql]).catch(ignore);
-    }
-    return sql !== undefined;
+  /** Whether the server has a way to end the session. */
+  get canAbort(): boolean {
+    return Boolean(this.#enlisted?.script?.abort.length);
   }
 
-  /** Returns what to throw for an error of the body. After a swallowed deadlock, statements commit alone (P129). */
-  async errorFor(error: unknown): Promise<unknown> {
-    if (this.database !== "mysql" || !causesOf(error).some(suggestsEnd)) {
-      return error;
+  /** Ends the session, which frees its locks, and keeps work that is still running from writing after the rollback. */
+  async abort(failure: unknown): Promise<void> {
+    if (this.canAbort) {
+      this.endedAfter ??= failure;
+      await (this.#aborting ??= this.#runAbort(this.#enlisted?.script?.abort ?? []));
     }
-    return this.#run([OUTSIDE_ONLY]).then(() => this.#reject(error), () => error);
+  }
+
+  async #runAbort(statements: string[]): Promise<void> {
+    // No other statement can come between the parts of one text, but some drivers refuse such a text.
+    for (const sql of new Set([statements.join("; "), ...statements])) {
+      await this.#run([sql]).catch(ignore);
+    }
+  }
+
+  /** Precedes the framework's rollback if no work is running, and restores the session's settings. */
+  async rollBack(failure: unknown): Promise<void> {
+    if (this.#aborting) {
+      return this.#aborting;
+    }
+    const { undo = [], rollBack = [] } = this.#enlisted?.script ?? {};
+    for (const sql of undo) {
+      await this.#run([sql]).catch((error: unknown) => this.undoErrors.push(...causesOf(error)));
+    }
+    await this.#run(rollBack).catch(() => this.abort(failure));
   }
 
   /** Like `close` after a failed prepare, whose blame stays unless this rejects. */
@@ -201,31 +196,30 @@ export class Within {
       throw await this.#withoutMarker();
     }
     await this.#run(this.anchor?.closing(statements) ?? statements).catch(async (cause: unknown) => {
-      if (this.database === "odbc") {
-        throw await this.#closingErrorAtOdbc(cause);
-      }
-      // The server has found the marker row open after the body, so all of the body was in its transaction. Only at
-      // SQLite can another writer's lock look the same, and a timeout says nothing about that.
-      if (this.database === "sqlite" && showsEndByPrisma(cause)) {
-        throw this.#rejectForPrisma(cause);
-      }
-      const mayBeAbsent = this.database !== "postgres" && !causesOf(cause).some(isApparentOutage);
-      throw mayBeAbsent ? await this.#withoutMarker(cause) : this.#failure(cause);
+      // Unless it needs the closing SQL, the server has found the marker row open after the body.
+      throw await (this.needsClosing ? this.#closingError(cause) : this.#failure(cause));
     });
   }
 
-  async #closingErrorAtOdbc(cause: unknown): Promise<RolledBack> {
-    if (this.needsClosing && showsEndByPrisma(cause)) {
+  /** Follows the closing SQL, and lifts the guards of a worker's transaction. That may commit. */
+  async commit(): Promise<void> {
+    await this.#run(this.#enlisted?.script?.commit ?? []).catch(async (cause: unknown) => {
+      throw await this.#failure(cause);
+    });
+  }
+
+  async #closingError(cause: unknown): Promise<RolledBack> {
+    if (showsEndByPrisma(cause)) {
       return this.#rejectForPrisma(cause);
     }
-    const causes = causesOf(cause);
-    // A deadlock of the closing SQL says nothing about the marker row, although the probe would work.
-    if (!this.needsClosing || causes.some(showsOutage)) {
+    // At SQLite, a lock conflict shows that the transaction has ended, and the probe is harmless.
+    const verdict = this.database === "odbc" ? await classify(cause, Step.COMMIT, this.work) : undefined;
+    // A deadlock or a timeout says nothing about the marker row, although the probe would work.
+    if (verdict?.retryable ?? causesOf(cause).some((each) => conditionOf(each, true))) {
       return this.#failure(cause);
     }
     // The probe would fail at a database that aborts its transaction at an error.
-    const isGone = causes.some((each) => faultOf(each)?.code.startsWith(CONSTRAINT_VIOLATED));
-    return isGone ? this.#reject(cause) : this.#withoutMarker(cause);
+    return verdict?.endedByProgram ? this.#reject(cause) : this.#withoutMarker(cause);
   }
 
   /**
@@ -243,29 +237,17 @@ export class Within {
     }
   }
 
-  #remedyFor(causes: unknown[]): string {
-    if (causes.some(lacksPrivilege)) {
-      return "grant the connection's role INSERT on handfast_outcome and SELECT on handfast_resource";
-    }
-    if (causes.some((cause) => faultOf(cause)?.code === UNPREPARABLE)) {
-      const examples = "query of mysql2, or Prisma with useTextProtocol: true in its adapter's options";
-      return `give within a function that does not prepare its statements, such as ${examples}`;
-    }
-    return `give within a function that runs SQL in an open transaction at ${this.name}, not on a pool`;
-  }
-
   get #problem(): string {
     return `the transaction at ${this.name} has failed or ended before within could finish`;
   }
 
-  #failure(cause: unknown): RolledBack {
-    const idleTimeout = this.errors?.idleTimeout;
-    const outage = idleTimeout ? undefined : causesOf(cause).find(showsOutage);
-    const atCopy = errorAtCopy(cause);
-    this.blame = blame(outage ? BlameKind.OUTAGE : BlameKind.UNKNOWN, atCopy ?? this.#problem);
-    const remedy = outage || atCopy || idleTimeout ? "" : "; to go on after an error, use a savepoint";
-    const text = `rolled back: ${this.#problem} (${textOf(outage ?? idleTimeout ?? cause)})${remedy}`;
-    return new RolledBack(text, this.work.id, { cause, retryable: outage !== undefined });
+  async #failure(cause: unknown): Promise<RolledBack> {
+    const [atCopy, idleTimeout] = [errorAtCopy(cause), this.errors?.idleTimeout];
+    const isOutage = !atCopy && (await classify(cause, Step.WORK, this.work))?.blame?.kind === BlameKind.OUTAGE;
+    this.blame = blame(isOutage ? BlameKind.OUTAGE : BlameKind.UNKNOWN, atCopy ?? this.#problem);
+    const remedy = isOutage || atCopy || idleTimeout ? "" : "; to go on after an error, use a savepoint";
+    const text = `rolled back: ${this.#problem} (${textOf(idleTimeout ?? cause)})${remedy}`;
+    return new RolledBack(text, this.work.id, { cause, retryable: isOutage });
   }
 
   /** If the connection still runs statements, those after the loss of the marker row may have committed alone. */
@@ -307,7 +289,7 @@ export class Within {
 
   /** Runs the server's statement that shows whether the connection works. */
   probe(): Promise<void> {
-    return this.#run([this.enlisted?.probe ?? ""]);
+    return this.#run([this.#enlisted?.probe ?? ""]);
   }
 
   async #run(statements: string[]): Promise<void> {

@@ -11,6 +11,7 @@ import { blame, blameFor, NO_BLAME, verdictOf } from "./blame.js";
 import { Ending, type Effect } from "./ending.js";
 import { Joins } from "./joins.js";
 import { QueueCalls } from "./queue-calls.js";
+import { enclosing } from "./unjoined.js";
 import { RetryAfter } from "./verdicts.js";
 import type { Within } from "./within.js";
 import type { WorkerPart } from "./worker-part.js";
@@ -111,7 +112,7 @@ export class Work {
   async run<T>(action: () => T | Promise<T>): Promise<T> {
     let result: T;
     try {
-      result = await action();
+      result = await enclosing.run(this, action);
     } catch (error) {
       await this.abandon(error);
       throw error;
@@ -125,6 +126,11 @@ export class Work {
   /** Runs a call of the application, which must end before the commit. */
   call<T>(action: () => Promise<T>): Promise<T> {
     return this.#calls.track(action, (error) => (this.lastError = error));
+  }
+
+  /** Runs a send or a move. The rest must not commit without it, even if the application catches its error. */
+  send<T>(action: () => Promise<T>): Promise<T> {
+    return this.call(this.#phase.is === "active" ? () => this.essential("a send or move", action) : action);
   }
 
   /** Notes work that nobody awaits. It must have succeeded before the commit. */

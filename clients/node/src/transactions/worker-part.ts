@@ -1,12 +1,15 @@
 // What only a worker's transactions have. The worker's `Call` implements it.
 import type { Session } from "../connection/session.js";
 import type { RolledBack } from "../errors.js";
-import type { Blame, Received, Resource } from "../generated/wire.js";
+import type { Blame, Enlisted, Received } from "../generated/wire.js";
+
+/** An answer to an enlist that has its required fields. */
+export type Described = Enlisted & Required<Pick<Enlisted, "resource" | "xid">>;
 
 /** What the successive transactions of a worker's consumer share. */
 export interface Series {
   /** The last resource that the session has enlisted. At PostgreSQL, it can then join with the commit (P129). */
-  last?: { session: Session; resource: Resource };
+  last?: { session: Session; enlisted: Described };
   /** Rolls back the followers, so that the current transaction may do whatever any other may. */
   leave(): Promise<void>;
 }
@@ -21,6 +24,8 @@ export interface Follower {
 
 export interface WorkerPart {
   readonly series: Series;
+  /** The worker's adapter begins and ends the database's transaction, which holds no other work. */
+  readonly hasAdapter: boolean;
   /** How many IDs the first receive reserves for each message of a group, so that `send` needs no request. */
   readonly idsPerMessage: number;
   /** Several calls of a handler share it, so only a cancellation or stored rows count against the messages. */

@@ -1,7 +1,8 @@
 // Runs a handler in the transaction of an ORM, through the application's adapter.
 import { asFunction } from "../arguments.js";
 import { ignore, within } from "../concurrency.js";
-import { JoinError, textOf } from "../errors.js";
+import { overriding } from "../databases/branch.js";
+import { HandfastError, JoinError, textOf } from "../errors.js";
 import type { Execute } from "../transactions/execute.js";
 
 /** The result of `RunHandler`. An adapter returns it, which tells TypeScript the type that handlers get. */
@@ -22,6 +23,27 @@ export type Adapter<Db> = (run: RunHandler) => PromiseLike<Handled<Db>>;
 
 /** An adapter has not reached the handler, so no message is the cause. */
 export class NotBegun extends JoinError {}
+
+/** The methods that the transactions of some ORMs have. */
+interface OrmTransaction {
+  commit?: unknown;
+  flush?: () => unknown;
+}
+
+/**
+ * Runs a handler with the ORM's transaction. That refuses `commit` and `rollback`, which would return its connection to
+ * the pool with the guards still set. It is flushed afterwards, because lifting the guards may commit.
+ */
+export async function guarded(db: unknown, handle: (db: unknown) => Promise<void>): Promise<void> {
+  const orm = Object(db) as OrmTransaction;
+  const refuse = (): never => {
+    throw new HandfastError("the worker ends this transaction; return to commit, and throw to roll back");
+  };
+  await handle(typeof orm.commit === "function" ? overriding(orm, { commit: refuse, rollback: refuse }) : db);
+  if (typeof orm.flush === "function") {
+    await orm.flush();
+  }
+}
 
 /** Calls `handle` inside of the adapter's transaction, which must begin within `patience` milliseconds. */
 export async function runAdapter(

@@ -57,6 +57,7 @@ export class HandlerTransaction extends Transaction {
 
 export class Call implements WorkerPart {
   readonly work: Work;
+  readonly hasAdapter: boolean;
   readonly idsPerMessage: number;
   readonly series: WorkerPart["series"];
   messages: readonly Received[] = [];
@@ -82,6 +83,7 @@ export class Call implements WorkerPart {
   constructor(readonly consumer: Consumer) {
     const { shared, handler, chain, reports } = consumer;
     this.work = new Work(shared.server, handler.timeout, () => reports.session, this);
+    this.hasAdapter = handler.within !== undefined;
     [this.series, this.idsPerMessage] = [chain, handler.groupSize ? IDS_PER_MESSAGE : 0];
   }
 
@@ -114,6 +116,8 @@ export class Call implements WorkerPart {
       await this.work.run(async () => {
         try {
           await action();
+        } catch (error) {
+          throw this.work.within?.endedAfter ?? error;
         } finally {
           clearTimeout(this.#timer);
           this.ended.abort(undefined);
@@ -191,11 +195,14 @@ export class Call implements WorkerPart {
       return;
     }
     this.timeOut();
+    // The timeout rolls back the joined databases, but not the transaction of an ORM.
+    if (work.within?.watch.body === "running") {
+      void work.within.abort(this.signal.reason);
+    }
     if (!(await this.#outlasts(MARGIN))) {
       return;
     }
-    // The timeout has rolled back the joined databases already, but not the transaction of an ORM.
-    this.keepsLocks = work.within?.watch.body === "running" && !work.within.abort();
+    this.keepsLocks = work.within?.watch.body === "running" && !work.within.canAbort;
     if (!this.keepsMessages || (await this.#outlasts(work.timeout - MARGIN))) {
       this.givenUp.abort(new HandfastError(this.#tooLate));
     }

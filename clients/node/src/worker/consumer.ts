@@ -6,10 +6,9 @@ import { EndedByProgram, HandfastError, NotCommitted } from "../errors.js";
 import type { Received } from "../received.js";
 import { Span } from "../tracing.js";
 import { verdictOf } from "../transactions/blame.js";
-import { warnIfUnjoined } from "../transactions/unjoined.js";
 import { RetryAfter } from "../transactions/verdicts.js";
 import type { Work } from "../transactions/work.js";
-import { runAdapter } from "./adapter.js";
+import { guarded, runAdapter } from "./adapter.js";
 import { Call, HandlerTransaction } from "./call.js";
 import { Chain } from "./chain.js";
 import { Connections } from "./connections.js";
@@ -50,10 +49,12 @@ export interface Attempt {
   messages: readonly Received[];
   /**
    * "returned": the handler has called `rollback`. "skipped": the messages have returned without a call. "split": a
-   * group has rolled back without blame.
+   * group has rolled back without blame. "conflict": the work has lost against concurrent work.
    */
-  end: "empty" | "committed" | "returned" | "skipped" | "split" | "rejected" | "postponed" | "failed";
+  end: "empty" | "committed" | "returned" | "skipped" | "split" | "conflict" | "rejected" | "postponed" | "failed";
   error?: unknown;
+  /** The server's advice on the error. */
+  advice?: string;
   /** The error has come after the commit, as from a hook of an ORM. */
   isCommitted?: boolean;
   ending: Ending;
@@ -81,7 +82,7 @@ export class Consumer {
   readonly chain: Chain;
   readonly #connections: Connections;
   #call: Call | undefined;
-  #closedAt = -Infinity;
+  #reconnectsAt = -Infinity;
   /** The server has confirmed a commit since the last `settle`, which shows that an adapter does commit. */
   #hasCommitted = false;
 
@@ -108,7 +109,7 @@ export class Consumer {
     const { server } = this.shared;
     const call = (this.#call = new Call(this));
     const { work } = call;
-    const transact = (): Promise<Attempt["end"]> => warnIfUnjoined(work, () => this.#process(call, wait));
+    const transact = (): Promise<Attempt["end"]> => this.#process(call, wait);
     const givenUp = [call.givenUp, this.stop.waitOver];
     try {
       // The client's `close` waits for this call, but must not wait for a handler that was given up.
@@ -138,7 +139,7 @@ export class Consumer {
 
   /** Closes the connections. The next attempt opens new ones. */
   close(): Promise<void> {
-    this.#closedAt = now();
+    this.#reconnectsAt = now() + RECONNECT_EVERY;
     return this.#connections.close();
   }
 
@@ -151,9 +152,11 @@ export class Consumer {
       return resultOf(call, verdict instanceof RetryAfter ? "postponed" : "rejected", verdict);
     }
     const isReturned = work.outcome?.state === "rolled-back" && !isCounted && !(error instanceof EndedByProgram);
-    const end = call.isGroup && isReturned && !call.cancellation ? "split" : "failed";
+    const failed = work.effect === "conflict" ? "conflict" : "failed";
+    const end = call.isGroup && isReturned && !call.cancellation ? "split" : failed;
     const result = call.givenUp.aborted ? giveUp(call, error) : resultOf(call, end, error);
-    if (result.ending !== "delayed" || now() - this.#closedAt > RECONNECT_EVERY) {
+    const isSound = work.joins.branches.filter(({ isRolledBack }) => isRolledBack).length >= this.handler.join.size;
+    if (!isSound || result.ending === "outage" || (result.ending === "delayed" && now() > this.#reconnectsAt)) {
       // The application or an outage may have left a connection in any state.
       await this.close();
     }
@@ -241,7 +244,7 @@ export class Consumer {
         work.joins.enlistAhead(orm.name);
       }
       return runAdapter(orm.name, orm.adapter, millisecondsUntil(work.waitsEnd), (db, execute) =>
-        tx.within(orm.name, execute, () => invoke({ [orm.name]: db })),
+        tx.within(orm.name, execute, () => guarded(db, (given) => invoke({ [orm.name]: given }))),
       );
     }
     const databases: Record<string, object> = {};
@@ -253,12 +256,12 @@ export class Consumer {
 }
 
 function resultOf({ work, messages }: Call, end: Attempt["end"], error?: unknown): Attempt {
-  const state = work.outcome?.state;
-  const isPlanned = end === "empty" || end === "skipped" || end === "split";
+  const { state, reason: advice } = work.outcome ?? {};
+  const isPlanned = end === "empty" || end === "skipped" || end === "split" || end === "conflict";
   const isCommitted = state === "committed";
   const isDone = isPlanned || isCommitted || work.effect === "counted";
   const ending = isDone ? "done" : work.effect === "delayed" ? "delayed" : "outage";
-  return { messages, end, error, isCommitted, ending, undecided: undecidedIf(state === "undecided", work) };
+  return { messages, end, error, advice, isCommitted, ending, undecided: undecidedIf(state === "undecided", work) };
 }
 
 function giveUp({ work, messages, ended, keepsLocks, keepsMessages }: Call, error: unknown): Attempt {

@@ -73,7 +73,6 @@ export class Group {
 
   async #prepareNextCall(calls: number): Promise<void> {
     const [{ work }, workMax] = [this.call, this.call.consumer.handler.groupSize?.workMax ?? 0];
-    await work.within?.checkBetweenCalls();
     if (now() - this.#began > workMax) {
       throw new HandfastError(`its calls have taken more than ${Math.round(workMax)} ms`);
     }

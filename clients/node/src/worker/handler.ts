@@ -47,7 +47,7 @@ export interface HandlerOptions<
   selector?: string;
   /**
    * The registered databases to join, each with a pool or with a function that opens a connection. The worker opens one
-   * for each concurrent transaction, replaces it after a failure, and closes it at the end.
+   * for each concurrent transaction, replaces it after an outage, and closes it at the end.
    */
   join?: Sources;
   /** The isolation level of the connections of `join`. */

@@ -5,7 +5,7 @@ import { setMaxListeners } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { inspect } from "node:util";
 import { ignore, Interrupt, now, unlessAborted, watching, within, type Signals } from "../concurrency.js";
-import { HandfastError, isRefused, textOf, type Outcome } from "../errors.js";
+import { HandfastError, isRefused, NotCommitted, textOf, type Outcome } from "../errors.js";
 import { RefusalCode } from "../generated/wire.js";
 import { firstErrorOf } from "../transactions/blame.js";
 import { askOutcome } from "../transactions/ending.js";
@@ -214,10 +214,13 @@ export class Supervisor {
     }
   }
 
-  #log(subject: string, { end, error, isCommitted }: Attempt): void {
+  #log(subject: string, { end, error, advice, isCommitted }: Attempt): void {
     if (end === "failed") {
       const when = isCommitted ? " after its commit" : "";
-      this.shared.logger.error(`${subject} failed${when}: ${inspect(error).replaceAll("\n", "\n  ")}`);
+      const text = error instanceof NotCommitted || !advice ? inspect(error) : `${advice}: ${inspect(error)}`;
+      this.shared.logger.error(`${subject} failed${when}: ${text.replaceAll("\n", "\n  ")}`);
+    } else if (end === "conflict") {
+      this.shared.logger.info(`${subject} is repeated after ${JSON.stringify(textOf(firstErrorOf(error)))}`);
     } else if (end === "rejected") {
       this.shared.logger.warn(`${subject} is rejected: ${JSON.stringify(textOf(error))}`);
     } else if (end === "split") {
