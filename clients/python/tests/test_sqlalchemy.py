@@ -116,6 +116,27 @@ def test_a_failure_rolls_the_session_back(
     assert shop.bodies() == ["plain"]
 
 
+@pytest.mark.parametrize("way", ["join", "within"])
+def test_a_session_on_the_connection_is_flushed_before_the_prepare(
+    hf: handfast.Handfast, queue: str, databases: Databases, way: str
+) -> None:
+    def execute(sql: str) -> None:
+        session.execute(text(sql))
+
+    shop = databases("postgres")
+    with (
+        engine_of(url(shop)) as engine,
+        engine.begin() as connection,
+        Session(connection) as session,
+        hf.within(shop.name, execute) if way == "within" else hf.transaction() as tx,
+    ):
+        if way == "join":
+            tx.join(shop.name, connection)
+        event.listen(session, "after_flush", lambda *_: tx.send(queue, "sent"))
+        session.add(Booking(body="order"))
+    assert (shop.bodies(), sent(hf, queue)) == (["order"], ["sent"])
+
+
 def fail_to_flush(session: Session) -> None:
     session.add(Booking(body="bad"))
     session.flush()

@@ -98,22 +98,25 @@ def test_bad_messages_are_dead_lettered_and_the_others_committed(
     }
 
 
-@pytest.mark.parametrize("joins", [False, True])
-def test_a_handler_that_uses_only_the_clients_within_is_warned_once(
-    server: Handfast, hf: handfast.Handfast, databases: Databases, caplog: pytest.LogCaptureFixture, joins: bool
+def test_a_handler_may_call_the_clients_within_after_it_has_joined_or_ended(
+    server: Handfast, hf: handfast.Handfast, databases: Databases
 ) -> None:
-    shop, orders, worker = databases("postgres"), new_queue(hf), Worker(server.url)
+    shop, dead, worker = databases("postgres"), new_queue(hf), Worker(server.url)
+    orders = new_queue(hf, dead_letter=dead, max_abandoned=1)
 
     @worker.handler(orders)
     def book(tx: Transaction, order: Received) -> None:
-        with shop.connect() as db:
-            own = tx.within(shop.name, db.execute) if joins else contextlib.nullcontext()
+        if order.text == "ended":
+            tx.commit()
+        with contextlib.suppress(handfast.JoinError), shop.connect() as db:
+            own = tx.within(shop.name, db.execute) if order.text == "joined" else contextlib.nullcontext()
             with own, hf.within(shop.name, db.execute):
                 db.execute(shop.insert, [order.text])
 
-    hf.send_many(orders, ["1", "2"])
+    hf.send_many(orders, ["beside", "ended", "joined"])
     worker.run(until_empty=True)
-    assert (shop.bodies(), caplog.text.count("only the client's within")) == (["1", "2"], 0 if joins else 1)
+    assert shop.bodies() == ["ended", "joined"]
+    assert "has not joined" in errors(hf, dead)["beside"]
 
 
 def test_peewee_resumes_after_a_lost_connection_and_a_late_migration(

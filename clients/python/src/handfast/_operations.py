@@ -108,8 +108,8 @@ class QueueOperations(_OfWork):
     ) -> str:
         """Sends a message and returns its ID. The message becomes visible when the transaction commits.
 
-        The options are those of `Handfast.send`, except `express` and `wait_reached`. After `QueueFull`, the
-        transaction remains usable. Of equal sends with one ID in `once`, only the first to commit has an effect.
+        The options are those of `Handfast.send`, except `express` and `wait_reached`. After a refusal, the
+        transaction can only be rolled back. Of equal sends with one ID in `once`, only the first to commit counts.
         """
         outgoing = Outgoing(queue, [message], key, after, at, wait, sign=sign, encrypt_to=encrypt_to, once=once)
         return run(self._active().send(outgoing, self._remote))[0]
@@ -229,8 +229,8 @@ class AsyncQueueOperations(_OfWork):
     ) -> str:
         """Sends a message and returns its ID. The message becomes visible when the transaction commits.
 
-        The options are those of `Handfast.send`, except `express` and `wait_reached`. After `QueueFull`, the
-        transaction remains usable. Of equal sends with one ID in `once`, only the first to commit has an effect.
+        The options are those of `Handfast.send`, except `express` and `wait_reached`. After a refusal, the
+        transaction can only be rolled back. Of equal sends with one ID in `once`, only the first to commit counts.
         """
         outgoing = Outgoing(queue, [message], key, after, at, wait, sign=sign, encrypt_to=encrypt_to, once=once)
         return (await self._active().send(outgoing, self._remote))[0]

@@ -22,13 +22,13 @@ from ._connection._session import Server, Session, Withdrawn, log
 from ._databases._branch import as_level
 from ._io import clean_up, run
 from ._names import as_queue
-from ._orms._orm import MarkedForRollback, Orm, orm_within
+from ._orms._orm import MarkedForRollback, Orm, following_orm
 from ._protection import ENCRYPTION
 from ._sends import Outgoing, Sends
 from ._within._anchors import Anchor
 from ._within._following import Execute, Following
 from ._within._within import Within
-from .errors import HandfastError, NoMessage, NotCommitted, Outcome, RequestError, RolledBack
+from .errors import HandfastError, JoinError, NoMessage, NotCommitted, Outcome, RequestError, RolledBack
 from .keypairs import EncryptTo, Sign
 from .messages import Message, Received, received
 
@@ -46,6 +46,18 @@ Receive = wire.Receive | wire.ReceiveMany
 
 # The transaction of the worker's handler that is running, and the handler's thread unless it is a task.
 handled: ContextVar[tuple[HandlerWork, threading.Thread | None] | None] = ContextVar("handled", default=None)
+
+
+def _refuse_beside_handler(work: Work, name: str) -> None:
+    """Raises if `work` would commit at the database `name` apart from the running handler, and dooms that handler."""
+    handler, _ = handled.get() or (None, None)
+    if handler is None or handler is work or handler.state.is_over:
+        return
+    if name not in (handler.joins.within, *handler.joins.branches):
+        problem = f"the handler has not joined {name}, so each delivery would repeat the rows and sends of this within"
+        error = JoinError._misuse(f"{problem}; give the handler the option within or join, or use tx.within")
+        handler.state.fail("within", error)
+        raise error
 
 
 class Work:
@@ -222,7 +234,7 @@ class Work:
             sends = self._note_sends(remote)
             # A timeout of the transaction would count against the received messages, and a full queue does not.
             outgoing.give_up_at(state.waits_end())
-            with state.failing("a send", unless_refused=True):
+            with state.failing("a send"):
                 sent = await outgoing.send(session, wire.Send(transaction, once=outgoing.once), state.is_active)
             # The server keeps the first repetition of a committed send too, so a savepoint has to discard it (Q80).
             is_first = not outgoing.once or state.idempotent_sends.setdefault((remote, outgoing.once), sends) is sends
@@ -290,7 +302,7 @@ class Work:
             if not request.response_queue:
                 return None
             reply.address_reply(request)
-            with self.state.failing("a reply", unless_refused=True), reply.traced() as span:
+            with self.state.failing("a reply"), reply.traced() as span:
                 [staged] = await stage(session, reply.as_sent())
                 sent = await session.ask(wire.SendReply(transaction, request.id, key, staged), wire.Sent)
                 found = sends.ids = ids(sent, 1) if sent.ids else []
@@ -307,7 +319,8 @@ class Work:
 
     async def _ask_done(self, call: str, ask: wire.CancelMessage | wire.MoveMessage, remote: str | None) -> None:
         session, ask.transaction = await self._begin_at(remote)
-        with self.state.failing(call, unless_refused=True):
+        # After a refused move, the commit would consume the message.
+        with self.state.failing(call, unless_refused=isinstance(ask, wire.CancelMessage)):
             await session.ask(ask, wire.Done)
 
     async def begin(self) -> None:
@@ -325,11 +338,9 @@ class Work:
         as_text("the name of the resource", name)
         if not callable(execute):
             raise TypeError("execute must be a function that runs one statement, such as cursor.execute")
-        await self.within.enter(name, execute, anchor)
-        if handling := handled.get():
-            handling[0].entered_within.add(name)
-        if orm := orm_within(execute, self):
-            self.state.orms.append(orm)
+        _refuse_beside_handler(self, name)
+        with following_orm(execute, self):
+            await self.within.enter(name, execute, anchor)
 
     async def check_within(self, execute: Execute, error: Exception) -> None:
         """A worker's group extends this and `enter_within`."""

@@ -92,9 +92,8 @@ class Joins:
         """Returns the session and the transaction's name at another queue manager, which joins on first use."""
         state = self._state
         if name not in self.remotes:
-            with state.failing(f"joining {name}", unless_refused=True):
-                resource, enlisted = await self.enlist(name)
             with state.failing(f"joining {name}"):
+                resource, enlisted = await self.enlist(name)
                 xid = enlisted.xid or wire.Xid()
                 self.remotes[name] = await RemoteBranch.start(state.server, resource, xid, state.seconds_left())
         return self.remotes[name].session, wire.Transaction(xid=self.remotes[name].xid)

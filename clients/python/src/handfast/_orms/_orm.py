@@ -6,9 +6,10 @@ their pool by itself. The branch runs on the driver's connection underneath, and
 
 from __future__ import annotations
 
+import contextlib
 import sys
 from abc import ABC, abstractmethod
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from typing import TYPE_CHECKING, Any
 
 from .._clock import monotonic
@@ -31,9 +32,9 @@ class MarkedForRollback(RolledBack):
 
 
 class Orm(ABC):
-    @abstractmethod
     async def join(self, joining: Joining) -> Branch:
-        """Begins the branch on the ORM's connection."""
+        """Begins the branch on the ORM's connection. An ORM inside `within` has none."""
+        raise NotImplementedError
 
     def note_call(self) -> None:  # noqa: B027
         """The program is about to receive, send or join."""
@@ -55,8 +56,7 @@ class Orm(ABC):
     async def flush(self) -> None:
         """Writes buffered changes before the commit. An exception rolls the transaction back."""
 
-    @abstractmethod
-    async def end(self, *, is_committed: bool) -> None:
+    async def end(self, *, is_committed: bool) -> None:  # noqa: B027
         """Ends the ORM's transaction, after the branch has ended. The ORM's hooks may raise any exception."""
 
     def run_callbacks(self) -> None:  # noqa: B027
@@ -85,14 +85,23 @@ def orm_of(connection: object, work: Work) -> Orm | None:
     return None
 
 
-def orm_within(execute: object, work: Work) -> Orm | None:
-    """The ORM whose savepoints a transaction follows inside `within`."""
+@contextlib.contextmanager
+def following_orm(execute: object, work: Work) -> Iterator[None]:
+    """Encloses the opening SQL of `within`, and adds the ORM that has run it to the transaction."""
     cursor: Any = getattr(execute, "__self__", None)
     if is_of(cursor, ["django"], "CursorWrapper") and cursor.db.in_atomic_block:
         from ._django import Within
 
-        return Within(cursor.db, work)
-    return None
+        yield
+        work.state.orms.append(Within(cursor.db, work))
+    elif "sqlalchemy.orm" in sys.modules and not sys.modules["sqlalchemy"].__version__.startswith("1."):
+        from ._sqlalchemy_sessions import Sessions, noting_connections
+
+        with noting_connections() as used:
+            yield
+        work.state.orms += map(Sessions, used[-1:])
+    else:
+        yield
 
 
 async def wait_for_rows(branch: Branch, is_prepared: Callable[[str], Awaitable[bool]]) -> None:

@@ -20,6 +20,7 @@ from .._databases._facts import is_of
 from .._io import Blocking, run
 from ..errors import EndedByProgram, JoinError, RolledBack
 from ._orm import PREPARED, Orm, wait_for_rows
+from ._sqlalchemy_sessions import flush_sessions
 
 if TYPE_CHECKING:
     from .._work import Work
@@ -165,6 +166,8 @@ class Sqlalchemy(Orm):
             raise self._ended()
 
     async def flush(self) -> None:
+        if self._ended_by is None and isinstance(self._target, Connection):
+            await self._call(lambda: flush_sessions(self._connection))
         if self._ended_by is None and not self._connection.invalidated and isinstance(self._target, Session):
             if self._transaction is None or self._target.get_transaction() is not self._transaction:
                 # A session leaves the transaction of its connection open if another object has begun that.

@@ -71,8 +71,6 @@ class Shared:
     """Each consumer's share of the messages that the worker may receive ahead."""
     unchained: set[Handler] = field(default_factory=set)
     """The handlers that have done something which rules out `prefetch`."""
-    warned: set[Handler] = field(default_factory=set)
-    """The handlers that have been reported for using only a client's `within`."""
     sizers: dict[Handler, Sizer] = field(default_factory=dict)
 
 
@@ -409,7 +407,6 @@ class Consumer(ABC):
                 await self._call_once(work, tx, received, *databases)
             # The flush runs the application's statements and hooks, so the deadline has to cover it.
             await work.flush()
-            self._warn_if_unjoined(work)
         except Exception, KeyboardInterrupt, GeneratorExit:
             raise
         except BaseException as error:
@@ -468,16 +465,6 @@ class Consumer(ABC):
         # A handler that has succeeded may have left its calls running on purpose.
         self._shared.outliving.add(work.offloaded, monotonic() + GRACE if has_failed else self.deadline)
         await work.leave_handler(has_failed=has_failed)
-
-    def _warn_if_unjoined(self, work: HandlerWork) -> None:
-        if work.unjoined and self.handler not in self._shared.warned:
-            self._shared.warned.add(self.handler)
-            log.warning(
-                "the handler of %s uses only the client's within at %s, so a redelivery repeats its rows and sends; "
-                "give the handler the option within, or use tx.within",
-                self.handler.queue,
-                ", ".join(sorted(work.unjoined)),
-            )
 
     async def _connect(self) -> None:
         """Opens the connections before the receive, so that an unreachable database locks no message."""

@@ -41,8 +41,6 @@ class HandlerWork(Work):
         """The commit returns when the last resource has committed, and the queues follow."""
         self.is_held = False
         """After a timeout, the server keeps the messages locked until this transaction's rollback."""
-        self.entered_within: set[str] = set()
-        """The databases at which any transaction has entered `within` while the handler ran."""
         self.trusts_adapter = False
         """The adapter has returned, and that may stand for its database's commit (P157)."""
         self.started_at = 0.0
@@ -62,11 +60,6 @@ class HandlerWork(Work):
     def is_counted(self) -> bool:
         """Whether the rollback has counted against the received messages."""
         return bool(self.ended and self.ended.is_counted)
-
-    @property
-    def unjoined(self) -> set[str]:
-        """The databases at which the handler has used only a client's `within`."""
-        return self.entered_within - {self.joins.within, *self.joins.branches}
 
     @property
     def open_branches(self) -> list[Branch]:
