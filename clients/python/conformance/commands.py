@@ -388,6 +388,5 @@ class Commands:
 
 
 def serve(*, is_asyncio: bool) -> None:
-    warnings.simplefilter("ignore", handfast.UnsafeSqliteWarning)
     warnings.filterwarnings("ignore", ".*fork", DeprecationWarning)
     run_handlers(Commands(is_asyncio=is_asyncio).serve())

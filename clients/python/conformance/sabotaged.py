@@ -7,18 +7,18 @@ from unittest import mock
 from commands import serve
 
 import handfast
-from handfast._databases._recipe import Recipe
+from handfast._databases._branch import Joining
 
-text = Recipe.text
+fill = Joining.fill
 
 
-def without_marker(recipe: Recipe, table: str, entry: str, **values: str) -> str:
-    return "SELECT 1" if entry in ("mark", "execute_mark") else text(recipe, table, entry, **values)
+def without_marker(joining: Joining, statements: list[str]) -> list[str]:
+    return [each for each in fill(joining, statements) if "handfast_outcome" not in each]
 
 
 BUGS: dict[str, AbstractContextManager[object]] = {
     "guessed-outcome": mock.patch("handfast._commit._ending.ask_outcome", return_value=handfast.Outcome("rolled back")),
-    "no-marker": mock.patch.object(Recipe, "text", without_marker),
+    "no-marker": mock.patch.object(Joining, "fill", without_marker),
 }
 
 with BUGS[sys.argv[1]]:

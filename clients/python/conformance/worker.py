@@ -12,7 +12,7 @@ from urllib.parse import unquote, urlsplit
 import psycopg
 import pymysql
 
-from handfast import Received, Transaction
+from handfast import Handfast, Received, Transaction
 from handfast.worker import Reject, RetryAfter, Worker, _policy
 
 RESOURCE = os.environ["WORKER_RESOURCE"]
@@ -73,9 +73,22 @@ def execute(tx: Transaction, db: Any, command: str, argument: str) -> str:
     elif command == "send":
         queue, body = argument.split()
         tx.send(queue, body)
+    elif command == "within":
+        queue, body = argument.split()
+        with contextlib.closing(connect()) as own, Handfast() as hf:
+            own.cursor().execute(f"insert into booking values ('{body}')")
+            with hf.within(RESOURCE, own.cursor().execute) as web:
+                web.send(queue, body)
+            own.commit()
     elif command.startswith("try-"):
+        calls: dict[str, Callable[[], object]] = {
+            "try-commit": tx.commit,
+            "try-db-commit": lambda: db.commit(),
+            "try-receive": lambda: tx.receive(argument, 0),
+            "try-send": lambda: execute(tx, db, "send", argument),
+        }
         with contextlib.suppress(Exception):
-            tx.commit() if command == "try-commit" else tx.receive(argument, 0)
+            calls[command]()
     elif command == "call":
         HTTPConnection("127.0.0.1", int(argument)).request("GET", "/")
     elif command == "misuse":

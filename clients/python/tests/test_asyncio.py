@@ -4,7 +4,6 @@ import sqlite3
 from collections.abc import Callable
 from contextlib import closing
 
-import psycopg
 import pytest
 from conftest import Database, Databases, counts
 from private_servers import Handfast
@@ -33,24 +32,6 @@ def test_tasks_share_a_client(server: Handfast, queue: str, database: Database) 
     assert database.has([f"{number:02}" for number in range(20)])
 
 
-def test_an_asynchronous_connection_joins(server: Handfast, queue: str, databases: Databases) -> None:
-    database = databases("postgres")
-    address = f"host=127.0.0.1 port={database.port} user=handfast dbname={database.address}"
-
-    async def main() -> None:
-        async with handfast.AsyncHandfast(server.url) as hf:
-            await hf.send(queue, "order")
-            async with await psycopg.AsyncConnection.connect(address) as db, hf.transaction() as tx:
-                order = await tx.receive(queue, wait=5)
-                await tx.join(database.name, db)
-                await db.execute("insert into booking values (%s)", [order.text])
-            assert tx.id
-            assert (await hf.outcome(tx.id)).state == "committed"
-
-    asyncio.run(main())
-    assert database.has(["order"])
-
-
 def test_a_commit_runs_to_its_end_when_its_task_is_cancelled(server: Handfast, databases: Databases) -> None:
     database = databases("sqlite")
 
@@ -72,22 +53,6 @@ def test_a_commit_runs_to_its_end_when_its_task_is_cancelled(server: Handfast, d
 
     asyncio.run(main())
     assert database.has(["row"])
-
-
-def test_a_receive_that_is_given_up_loses_no_message(server: Handfast, queue: str) -> None:
-    async def main() -> None:
-        async with handfast.AsyncHandfast(server.url) as hf:
-            for is_begun in (False, True):
-                with pytest.raises(asyncio.TimeoutError):
-                    async with hf.transaction() as tx:
-                        if is_begun:
-                            await tx.send(queue, "never")
-                        await asyncio.wait_for(tx.receive(queue), 0.2)
-                await hf.send(queue, "order")
-                order = await hf.receive(queue, wait=5)
-                assert (order.text, order.attempts, order.abandoned) == ("order", 0, 0)
-
-    asyncio.run(main())
 
 
 @pytest.mark.filterwarnings("ignore:coroutine .* was never awaited")

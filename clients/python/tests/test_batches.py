@@ -82,7 +82,7 @@ def test_a_batch_that_fails_at_its_commit_counts_no_attempt(
     assert [counts(hf, queue) for _ in batch] == [(0, 1), (0, 1)]
 
 
-def test_a_batch_that_the_program_committed_is_not_delivered_again(
+def test_a_batch_that_the_program_has_ended_is_not_delivered_again(
     hf: handfast.Handfast, queue: str, dead_letters: str, databases: Databases
 ) -> None:
     database = databases("sqlite")
@@ -91,7 +91,7 @@ def test_a_batch_that_the_program_committed_is_not_delivered_again(
         batch = tx.receive_many(queue, 100)
         tx.join(database.name, db)
         db.executemany(database.insert, [[text] for text in texts(batch)])
-        db.commit()
+        db.rollback()
     assert [hf.receive(dead_letters, wait=30).text for _ in ORDERS] == ORDERS
 
 

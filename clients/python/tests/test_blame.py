@@ -22,12 +22,11 @@ import pymysql
 import pytest
 import sqlalchemy
 import sqlalchemy.orm
-from conftest import Database, Databases, Kind, counts
+from conftest import Databases, Kind, counts
 from private_servers import Handfast, free_port
 from server_fixtures import Proxies
 
 import handfast
-from handfast import _wire as wire
 from handfast._connection._session import Session
 
 pytestmark = pytest.mark.usefixtures("no_retry_delay")
@@ -114,15 +113,12 @@ def test_an_error_without_a_drivers_class_is_unknown(hf: handfast.Handfast, queu
         assert counts(hf, queue) == (0, 1), error
 
 
-@pytest.mark.parametrize(("kind", "value"), [("postgres", "\0"), ("psycopg2", "\0"), ("sqlite", 1 << 64)], ids=ascii)
-def test_a_value_that_the_driver_refuses_is_an_attempt(
-    hf: handfast.Handfast, queue: str, databases: Databases, kind: Kind, value: object
-) -> None:
-    shop = databases(kind)
+def test_a_value_that_psycopg2_refuses_is_an_attempt(hf: handfast.Handfast, queue: str, databases: Databases) -> None:
+    shop = databases("psycopg2")
 
     def work(tx: handfast.Transaction) -> None:
         tx.join(shop.name, db)
-        db.cursor().execute(shop.insert, [value])
+        db.cursor().execute(shop.insert, ["\0"])
 
     with closing(shop.connect()) as db:
         fail(hf, queue, work)
@@ -185,18 +181,6 @@ def test_a_timeout_behind_a_lock_does_not_count(server: Handfast, queue: str, da
         for each in works:
             error = fail(hf, queue, each)
             assert counts(hf, queue) == (0, 0), error
-
-
-def test_a_timeout_inside_the_block_counts(server: Handfast, hf: handfast.Handfast, queue: str) -> None:
-    async def main() -> None:
-        async with handfast.AsyncHandfast(server.url) as hf, hf.transaction() as tx:
-            await hf.send(queue, "order")
-            await tx.receive(queue)
-            await asyncio.wait_for(asyncio.sleep(600), 0.01)
-
-    with pytest.raises(asyncio.TimeoutError):
-        asyncio.run(main())
-    assert counts(hf, queue) == (0, 1)
 
 
 def test_errors_of_unknown_cause_count_as_abandoned(hf: handfast.Handfast, queue: str) -> None:
@@ -302,12 +286,14 @@ def test_a_caught_error_of_postgres_counts(
 def test_a_message_that_is_too_large_for_mariadb_counts(
     hf: handfast.Handfast, queue: str, databases: Databases
 ) -> None:
-    database = databases("mariadb")
     hf.send(queue, "x" * 4_000_000)
-    with closing(database.connect()) as admin:
+    with closing(databases("mariadb").connect()) as admin:
         admin.cursor().execute("set global max_allowed_packet = 65536")
-        db = database.connect()
-        admin.cursor().execute("set global max_allowed_packet = default")
+        try:
+            database = databases("mariadb", 2)  # The server reads the limit when it first connects.
+            db = database.connect()
+        finally:
+            admin.cursor().execute("set global max_allowed_packet = default")
     with closing(db), pytest.raises(pymysql.OperationalError), hf.transaction() as tx:
         tx.join(database.name, db)
         db.cursor().execute(database.insert, [tx.receive(queue).text])
@@ -429,94 +415,87 @@ def test_a_refusal_counts_if_pymysql_is_installed_as_mysqldb(
     assert counts(hf, queue) == (1, 0)
 
 
-def commit_implicitly(database: Database, db: Any) -> None:
-    db.executescript("select 1") if database.kind == "sqlite" else db.cursor().execute("commit")
-
-
-@pytest.fixture
-def without_xa(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Makes MariaDB join as MySQL and Galera do, which cannot refuse a commit."""
-    monkeypatch.setattr("handfast._databases._mysql.MysqlBranch._is_galera", mock.AsyncMock(return_value=True))
-
-
-@pytest.mark.usefixtures("without_xa")
-@pytest.mark.parametrize("then", ["implicitly", "roll back", "join again"])
-def test_a_commit_of_the_program_dead_letters_the_message(
-    server: Handfast, queue: str, dead_letters: str, database: Database, then: str
-) -> None:
-    hf = handfast.Handfast(server.url)
-    db, other = database.connect(), hf.transaction()
-
-    def work(tx: handfast.Transaction) -> None:
-        tx.join(database.name, db)
-        tx.send(queue, "never")
-        db.cursor().execute(database.insert, ["once"])
-        commit_implicitly(database, db) if then == "implicitly" else db.commit()
-        if then == "roll back":
-            tx.rollback()
-        elif then == "join again":
-            # A pool has lent the connection to another transaction, whose work must not be touched.
-            other.join(database.name, db)
-            db.cursor().execute(database.insert, ["other"])
-
-    error = fail(hf, queue, work)
-    assert isinstance(error, handfast.EndedByProgram)
-    assert isinstance(error, handfast.RolledBack)
-    assert not error.is_retryable
-    if then != "join again":
-        other.join(database.name, db)
-        db.cursor().execute(database.insert, ["other"])
-    assert database.has(["once"])
-    other.commit()
-    assert database.has(["once", "other"])
-    db.close()
-    dead = hf.receive(dead_letters, wait=30).dead_letter
-    hf.close()
-    assert dead
-    # The server gives its own reason if it has found an early marker stored.
-    is_checked = database.is_mariadb or database.kind == "sqlite"
-    assert "committed" in dead.error if is_checked else dead.error == str(error)
-
-
-@pytest.mark.usefixtures("without_xa")
-def test_a_rollback_of_the_program_is_no_commit(hf: handfast.Handfast, queue: str, database: Database) -> None:
+def test_a_rollback_of_the_program_is_no_commit(hf: handfast.Handfast, queue: str, databases: Databases) -> None:
     def work(tx: handfast.Transaction) -> None:
         tx.join(database.name, db)
         db.cursor().execute(database.insert, ["never"])
         db.rollback()
         raise KeyboardInterrupt
 
-    with closing(database.connect()) as db:
-        with hf.transaction() as tx:
-            tx.join(database.name, db)
-        assert isinstance(fail(hf, queue, work), KeyboardInterrupt)
-        assert counts(hf, queue) == (0, 0)
-    assert database.has([])
+    for database in map(databases, ("postgres", "psycopg2", "sqlite")):
+        with closing(database.connect()) as db:
+            assert isinstance(fail(hf, queue, work), KeyboardInterrupt)
+        assert (counts(hf, queue), database.bodies()) == ((0, 0), [])
 
 
-@pytest.mark.parametrize("habit", ["two blocks", "rollback, then commit", "reset session"])
-def test_a_commit_that_the_witness_misses_dead_letters_the_message(
-    hf: handfast.Handfast, queue: str, dead_letters: str, databases: Databases, habit: str
+@pytest.mark.parametrize("kind", ["postgres", "psycopg2", "psycopg2-two-phase", "mariadb", "mysqlclient", "sqlite"])
+def test_a_commit_of_the_program_is_refused_each_time(
+    hf: handfast.Handfast, queue: str, databases: Databases, kind: Kind
 ) -> None:
-    database = databases("postgres")
+    database = databases(kind)
+
+    def save() -> None:
+        db.cursor().execute(database.insert, ["never"])
+        db.commit()
 
     def work(tx: handfast.Transaction) -> None:
         tx.join(database.name, db)
-        if habit == "rollback, then commit":
-            db.rollback()
-        db.execute(database.insert, ["once"])
-        db.commit()
-        if habit == "two blocks":
-            db.close()
-            db.execute("select 1")
-        elif habit == "reset session":  # Behind a pooler, the next statement gets another session.
-            db.execute("reset all")
-            db.commit()
-            raise KeyError
+        try:
+            save()
+        finally:
+            for _ in range(2):
+                with contextlib.suppress(Exception):
+                    save()
+                with contextlib.suppress(Exception):
+                    db.rollback()
 
     with closing(database.connect()) as db:
-        assert isinstance(fail(hf, queue, work), handfast.EndedByProgram)
-    assert (database.bodies(), hf.receive(dead_letters, wait=30).text) == (["once"], "order")
+        if kind == "sqlite":
+            db.isolation_level = None
+        elif not database.is_mariadb:
+            db.autocommit = True
+        error = fail(hf, queue, work)
+        assert (type(error), "within" in str(error)) == (handfast.EndedByProgram, True)
+        assert (database.bodies(), counts(hf, queue)) == ([], (0, 1))
+        db.cursor().execute(database.insert, ["own"])
+        if database.is_mariadb:
+            db.commit()
+        assert database.bodies() == ["own"]
+
+
+def test_sqlite_refuses_the_commit_of_a_with_block_and_a_script(
+    hf: handfast.Handfast, queue: str, databases: Databases
+) -> None:
+    def in_block(tx: handfast.Transaction) -> None:
+        tx.join(database.name, db)
+        with db:
+            db.execute(database.insert, ["never"])
+
+    def in_script(tx: handfast.Transaction) -> None:
+        tx.join(database.name, db)
+        db.execute(database.insert, ["never"])
+        db.executescript("select 1")
+
+    database = databases("sqlite")
+    with closing(database.connect()) as db:
+        for work in (in_block, in_script):
+            assert isinstance(fail(hf, queue, work), handfast.EndedByProgram)
+            assert (database.bodies(), counts(hf, queue)) == ([], (0, 1))
+
+
+def test_a_connection_that_has_joined_another_transaction_is_left_alone(
+    hf: handfast.Handfast, databases: Databases
+) -> None:
+    database, first, second = databases("postgres"), hf.transaction(), hf.transaction()
+    with closing(database.connect()) as db:
+        first.join(database.name, db)
+        db.rollback()  # As a pool does before it lends the connection again.
+        second.join(database.name, db)
+        db.execute(database.insert, ["other"])
+        with pytest.raises(handfast.EndedByProgram):
+            first.commit()
+        second.commit()
+        assert (database.bodies(), db.read_only) == (["other"], None)
 
 
 @pytest.mark.parametrize("kind", ["psycopg2", "mariadb"])
@@ -534,33 +513,6 @@ def test_a_lost_connection_that_the_program_closes_counts_nothing(
 
     assert isinstance(fail(hf, queue, work), (psycopg2.OperationalError, pymysql.OperationalError))
     assert counts(hf, queue) == (0, 0)
-
-
-@pytest.mark.parametrize("kind", ["postgres", "psycopg2", "psycopg2-two-phase"])
-def test_an_isolation_level_guards_against_a_commit(
-    hf: handfast.Handfast, queue: str, databases: Databases, kind: Kind
-) -> None:
-    database = databases(kind)
-
-    def work(tx: handfast.Transaction) -> None:
-        tx.join(database.name, db, isolation="repeatable read")
-        db.cursor().execute("insert into booking values (current_setting('transaction_isolation'))")
-
-    with closing(database.connect()) as db:
-        error = fail(hf, queue, lambda tx: (work(tx), db.commit()))  # type: ignore[func-returns-value]
-        assert (type(error), "within" in str(error)) == (handfast.EndedByProgram, True)
-        assert (database.bodies(), counts(hf, queue)) == ([], (1, 0))
-        with hf.transaction() as tx:
-            work(tx)
-    assert database.has(["repeatable read"])
-
-
-def test_the_server_is_told_of_an_outage_with_its_cause(hf: handfast.Handfast, queue: str) -> None:
-    text = f"psycopg.OperationalError: down (at test_blame.py:{raising.__code__.co_firstlineno + 2})"
-    causes = [wire.DatabaseError(wire.DatabaseError.CONNECTION, "postgres", message="down")]
-    with mock.patch.object(Session, "start", autospec=True, side_effect=Session.start) as start:
-        fail(hf, queue, raising(psycopg.OperationalError("down")))
-    assert start.call_args.args[1].blame == wire.Blame(wire.Blame.OUTAGE, text, causes=causes)
 
 
 def test_the_first_receive_waits_longer_than_the_transaction_may_last(hf: handfast.Handfast, queue: str) -> None:

@@ -237,7 +237,7 @@ def test_a_hidden_rollback_of_the_enclosing_block_sends_nothing(
 ) -> None:
     shop = databases(kind)
     with configured(shop):
-        with pytest.raises(handfast.JoinError, match="has rolled back"), transaction.atomic():
+        with pytest.raises(handfast.JoinError, match="has rolled the transaction back"), transaction.atomic():
             with handfast.django.atomic(shop.name, client=hf) as tx:
                 book("never")
                 tx.send(queue, "never")

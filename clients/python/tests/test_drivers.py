@@ -18,8 +18,6 @@ from private_servers import Handfast
 from server_fixtures import Proxies
 
 import handfast
-from handfast._databases._mysql import Run, judge
-from handfast._databases._postgres import user_of
 
 pytestmark = pytest.mark.usefixtures("no_retry_delay")
 
@@ -54,7 +52,7 @@ def handle(server: Handfast, queue: str, shop: Database, handler: Handler, port:
                     await handler(tx, db)
             finally:
                 async with pool.acquire() as db, db.transaction():
-                    assert await db.fetchval("select current_setting('handfast.transaction', true)") != "begun"
+                    assert not await db.fetch("select from pg_cursors where is_holdable")
 
     try:
         asyncio.run(main())
@@ -90,7 +88,7 @@ def test_failures_with_asyncpg_are_counted(server: Handfast, hf: handfast.Handfa
         (lambda _, db: db.execute(INSERT, "bad"), asyncpg.CheckViolationError, (1, 0)),
         (lambda _, db: db.execute(INSERT, 7), asyncpg.DataError, (1, 0)),
         (swallow, handfast.RolledBack, (0, 1)),
-        (lambda _, db: db.close(), handfast.RolledBack, (0, 1)),
+        (lambda _, db: db.close(), handfast.RolledBack, (0, 0)),
     ]
     for handler, kind, counted in cases:
         assert type(handle(server, queue, shop, handler)) is kind
@@ -261,26 +259,12 @@ def test_unread_rows_of_mysqlclient_count(hf: handfast.Handfast, queue: str, dat
     shop = databases("mysqlclient")
     hf.send(queue, "order")
     db = shop.connect()
-    with pytest.raises(handfast.RolledBack, match="out of sync"), hf.transaction() as tx:
+    with pytest.raises(handfast.RolledBack, match="still running"), hf.transaction() as tx:
         tx.join(shop.name, db)
         db.cursor().execute(shop.insert, [tx.receive(queue).text])
         cursor = db.cursor(MySQLdb.cursors.SSCursor)
         cursor.execute("select * from booking")
     assert (shop.bodies(), counts(hf, queue)) == ([], (0, 1))
-
-
-def test_an_error_of_the_mysql_client_library_leaves_the_commit_uncertain() -> None:
-    assert judge(Run(0, [], MySQLdb.OperationalError(2026, "TLS/SSL error: unexpected eof")), 2) == "uncertain"
-
-
-def test_the_registered_user_is_read_from_the_address() -> None:
-    users = {
-        "postgres://ann%40shop:secret@db/shop?sslmode=require": "ann@shop",
-        "postgresql://ann@db/shop?user=bob": "bob",
-        "postgres://db/shop?application_name=a@b": None,
-        "postgres://ann@one:5432,two:5432/shop": "ann",
-    }
-    assert {address: user_of(address) for address in users} == users
 
 
 @pytest.mark.parametrize("kind", ["asyncpg", "psycopg2"])

@@ -122,6 +122,22 @@ def test_a_blocking_adapter(
     assert shop.stored(database) == STORED
 
 
+@pytest.mark.parametrize(("heading", "kind"), [("SQLAlchemy", "mariadb"), ("SQLAlchemy", "sqlite"), (DB_API, "sqlite")])
+def test_a_handlers_commit_stores_nothing(
+    server: Handfast, hf: handfast.Handfast, databases: Databases, heading: str, kind: Kind
+) -> None:
+    database, shop, worker = databases(kind), Shop(hf, "lamp"), Worker(server.url)
+    with library(heading, database) as (adapt, insert):
+
+        @worker.handler(shop.orders, within={database.name: adapt})
+        def ship(tx: Transaction, order: Received, db: Any) -> None:
+            insert(db, order.text)
+            db.commit()
+
+        worker.run(until_empty=True)
+    assert shop.stored(database) == ([], [], ["lamp"])
+
+
 @contextlib.asynccontextmanager
 async def async_adapter(heading: str, database: Database) -> AsyncIterator[Any]:
     if heading == "asyncpg":

@@ -11,7 +11,7 @@ from typing import Any
 
 import psycopg
 import pytest
-from conftest import Database, Databases, Kind, counts, left
+from conftest import KINDS, Database, Databases, Kind, counts, left
 from private_servers import IS_NIGHTLY, Handfast
 from proxy import Proxy
 from server_fixtures import Proxies
@@ -92,9 +92,9 @@ def check_all_or_nothing(
 
 
 @pytest.mark.parametrize(
-    "kind", ["two-phase", "mariadb-multi", *(["postgres", "sqlite", "psycopg2", "mysqlclient"] if IS_NIGHTLY else [])]
+    ("kind", "is_asyncio"),
+    list(itertools.product(KINDS, [False, True])) if IS_NIGHTLY else [("two-phase", False), ("mariadb-multi", True)],
 )
-@pytest.mark.parametrize("is_asyncio", [False, True])
 def test_an_interrupted_transaction_tells_its_outcome_and_counts_nothing(
     server: Handfast,
     hf: handfast.Handfast,

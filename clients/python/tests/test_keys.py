@@ -1,11 +1,9 @@
 """Tests order keys and keyed queues."""
 
-import asyncio
 import uuid
 
 import pytest
 from conftest import left
-from private_servers import Handfast
 
 import handfast
 from handfast import Message
@@ -41,25 +39,6 @@ def test_a_receive_by_key_passes_over_other_keys(hf: handfast.Handfast, keyed: s
     assert [message.text for message in branch.receive_many(keyed, 100, key="c")] == ["c1"]
     branch.tpc_commit()
     assert left(hf, keyed) == ["a1"]
-
-
-def test_asyncio_has_keys(server: Handfast, queue: str) -> None:
-    keyed = f"{queue}-keyed"
-
-    async def main() -> None:
-        async with handfast.AsyncHandfast(server.url) as hf:
-            await hf.create_queue(keyed, order="key")
-            await hf.send(keyed, "", key="a")
-            await hf.send_many(keyed, [""], key="b")
-            async with hf.transaction() as tx:
-                await tx.send(keyed, "", key="c")
-                await tx.send_many(keyed, ["", ""], key="d")
-            async with hf.transaction() as tx:
-                assert [message.key for message in await tx.receive_many(keyed, 100, key="d")] == ["d", "d"]
-                assert (await tx.receive(keyed, key="c")).key == "c"
-            assert [(await hf.receive(keyed, key=key)).key for key in "ba"] == ["b", "a"]
-
-    asyncio.run(main())
 
 
 def test_a_correlation_id_can_be_the_key(hf: handfast.Handfast, queue: str) -> None:

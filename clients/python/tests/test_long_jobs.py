@@ -16,7 +16,7 @@ from typing import Any
 import psycopg
 import pytest
 from conftest import Databases, counts, left, new_queue
-from private_servers import Handfast
+from private_servers import IS_NIGHTLY, Handfast
 from server_fixtures import Proxies
 from stored import eventually
 
@@ -163,14 +163,14 @@ def test_a_handler_is_cancelled_while_the_server_stays_down(
 def test_a_blocked_event_loop_is_not_taken_for_a_silent_server(
     server: Handfast, hf: handfast.Handfast, queue: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("handfast.worker._cancellation.CHECK_INTERVAL", 1)
+    monkeypatch.setattr("handfast.worker._cancellation.CHECK_INTERVAL", 1 if IS_NIGHTLY else 0.3)
     worker, steps = Worker(server.url), new_queue(hf)
 
     @worker.handler(queue, timeout=600)
     async def handle(tx: AsyncTransaction, message: Received) -> None:
         worker.stop()
         for _ in range(9):
-            time.sleep(1.1)
+            time.sleep(1.1 if IS_NIGHTLY else 0.35)
             await tx.send(steps, "step")
 
     hf.send(queue, "job")
@@ -178,7 +178,7 @@ def test_a_blocked_event_loop_is_not_taken_for_a_silent_server(
     eventually(lambda: len(hf.peek(steps)) == 9)
 
 
-@pytest.mark.parametrize("order", ["strict", "queue"])
+@pytest.mark.parametrize("order", ["queue", *(["strict"] if IS_NIGHTLY else [])])
 def test_an_offloaded_call_does_not_overlap_its_retry(server: Handfast, hf: handfast.Handfast, order: str) -> None:
     worker, jobs, seen = Worker(server.url), new_queue(hf, order=order, retry=0.001), list[str]()
 
@@ -244,7 +244,7 @@ async def handle(tx, message):
     ("order", "job"),
     [
         ("strict", {"calls": 1, "stops": False}),
-        ("strict", {"calls": 1, "stops": True}),
+        *([("strict", {"calls": 1, "stops": True})] if IS_NIGHTLY else []),
         ("queue", {"calls": 1, "stops": True}),
         ("queue", {"calls": OUTLIVING_MAX + 1, "stops": False}),
     ],

@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 
 import pytest
 from conftest import Database, Databases
-from private_servers import Handfast
+from private_servers import IS_NIGHTLY, Handfast
 from proxy import ANY, Proxy
 from server_fixtures import Proxies
 from stored import Queue, eventually
@@ -84,7 +84,7 @@ def commits(server: Handfast, parties: dict[str, Party], steps: list[str]) -> bo
     return has_committed
 
 
-@pytest.mark.parametrize("name", ["A", "B", "C"])
+@pytest.mark.parametrize("name", ["A", "B", "C"] if IS_NIGHTLY else ["B"])
 def test_a_kill_at_any_step_commits_all_or_nothing(server: Handfast, parties: dict[str, Party], name: str) -> None:
     first, *_, last = (at for at, step in enumerate(STEPS) if step.startswith(name))
     for at in range(first, len(STEPS) + 1):

@@ -52,7 +52,7 @@ def run_example(server: Handfast, heading: str) -> str:
         ended = subprocess.run(command, cwd=server.path, env=environment, capture_output=True, text=True)
         assert ended.returncode == 0, ended.stderr
         if language == "python":
-            assert not ended.stderr or "UnsafeSqliteWarning" in ended.stderr
+            assert not ended.stderr
             return ended.stdout
     pytest.fail(f"{heading} has no program")
 

@@ -1,16 +1,15 @@
 """Tests a commit whose deferred work outlasts the client's time limit."""
 
 import pytest
-from conftest import Databases, Kind, counts
+from conftest import Databases, counts
 
 import handfast
 
 
-@pytest.mark.parametrize("kind", ["postgres", "two-phase"])
-def test_a_slow_deferred_trigger_counts_as_abandoned(
-    hf: handfast.Handfast, queue: str, databases: Databases, monkeypatch: pytest.MonkeyPatch, kind: Kind
+def test_a_slow_deferred_trigger_is_given_up(
+    hf: handfast.Handfast, queue: str, databases: Databases, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    shop = databases(kind)
+    shop = databases("postgres")
     hf.send(queue, "order")
     with shop.connect() as other, shop.connect() as db:
         other.execute(
@@ -24,4 +23,4 @@ def test_a_slow_deferred_trigger_counts_as_abandoned(
             tx.join(shop.name, db)
             db.execute(shop.insert, [tx.receive(queue).text])
             monkeypatch.setattr("handfast._databases._branch.COMMIT_WITHIN", 0.1)
-    assert (counts(hf, queue), shop.bodies()) == ((0, 1), [])
+    assert (counts(hf, queue), shop.bodies()) == ((0, 0), [])

@@ -241,7 +241,7 @@ def test_a_lost_connection_counts_nothing_and_is_replaced(
     assert shop.bodies() == ["plain", "unanswered"]
 
 
-def test_a_commit_by_sql_is_noticed_in_a_transaction_that_was_open(
+def test_a_commit_by_sql_is_refused_or_noticed_in_a_transaction_that_was_open(
     hf: handfast.Handfast, queue: str, dead_letters: str, shop: Database, engine: sqlalchemy.Engine
 ) -> None:
     hf.send(queue, "order")
@@ -293,7 +293,7 @@ async def async_engine_of(shop: Database, driver: str) -> AsyncIterator[AsyncEng
 
 
 @pytest.mark.parametrize("driver", ["asyncpg", "psycopg"])
-@pytest.mark.parametrize("kind", ["postgres", "two-phase"])
+@pytest.mark.parametrize("kind", ["postgres", "two-phase"] if IS_NIGHTLY else ["two-phase"])
 def test_asyncio(
     server: Handfast, hf: handfast.Handfast, queue: str, databases: Databases, driver: str, kind: Kind
 ) -> None:

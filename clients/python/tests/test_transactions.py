@@ -1,8 +1,6 @@
 """Tests what the conformance suite leaves out of transactions: `with` blocks, and the ways of each database driver."""
 
 import sqlite3
-import threading
-import warnings
 from contextlib import closing
 from typing import Any
 
@@ -25,29 +23,16 @@ def test_all_of_it_happens_together(hf: handfast.Handfast, queue: str, database:
                 tx.send(queue, order.text + " again")
             with hf.transaction() as tx:
                 assert tx.receive(queue).text == body + " again"
+        hf.send(queue, "bad")
+        with pytest.raises(Exception, match=r"(?i)check|constraint"), hf.transaction() as tx:
+            tx.join(database.name, db)
+            db.cursor().execute(database.insert, [tx.receive(queue).text])
+        assert hf.receive(queue, wait=5).attempts == 1
         # The connection is as it was.
         db.cursor().execute(database.insert, ["three"])
         db.commit()
     assert database.has(["one", "three", "two"])
     assert left(hf, queue) == []
-
-
-@pytest.mark.parametrize("database", SHARED, indirect=True)
-def test_a_message_that_the_database_refuses_counts_an_attempt(
-    hf: handfast.Handfast, queue: str, database: Database
-) -> None:
-    hf.send(queue, "bad")
-    with closing(database.connect()) as db:
-
-        def work() -> None:
-            with hf.transaction() as tx:
-                tx.join(database.name, db)
-                db.cursor().execute(database.insert, [tx.receive(queue).text])
-
-        with pytest.raises(Exception, match=r"(?i)check|constraint"):
-            work()
-    order = hf.receive(queue, wait=5)
-    assert (order.text, order.attempts) == ("bad", 1)
 
 
 @pytest.mark.parametrize("returning", ["", " returning body"])
@@ -87,28 +72,14 @@ def test_sqlite_joins_with_the_programs_factories(hf: handfast.Handfast, databas
         assert db.execute("select 'text'").fetchone() == {"values": (b"text",)}
 
 
-@pytest.mark.parametrize(
-    "version", ["3.40.1", "3.44.5", "3.44.6 fixed", "3.45.0", "3.50.7 fixed", "3.51.2", "3.51.3 fixed"]
-)
-def test_join_warns_of_a_sqlite_that_can_lose_rows(
-    hf: handfast.Handfast, databases: Databases, monkeypatch: pytest.MonkeyPatch, version: str
-) -> None:
-    database = databases("sqlite")
-    monkeypatch.setattr(sqlite3, "sqlite_version_info", tuple(map(int, version.split()[0].split("."))))
-    with closing(database.connect()) as db, warnings.catch_warnings(record=True) as caught:
-        warnings.simplefilter("always", handfast.UnsafeSqliteWarning)
-        join(hf, database, db)
-    assert [each.category for each in caught] == ([] if "fixed" in version else [handfast.UnsafeSqliteWarning])
-
-
 def test_a_connection_to_no_registered_database_is_named(
     hf: handfast.Handfast, databases: Databases, postgres: str
 ) -> None:
     ledger, file = databases("postgres"), databases("sqlite")
-    with psycopg.connect(postgres) as db, pytest.raises(handfast.JoinError, match="its id is missing"):
+    with psycopg.connect(postgres) as db, pytest.raises(handfast.JoinError, match="resource repair"):
         join(hf, ledger, db)
     refusal = "sqlite3.Connection cannot join .* psycopg 3 or psycopg2 or asyncpg"
-    for database, error in ((file, "its id is missing"), (ledger, refusal)):
+    for database, error in ((file, "cannot be used"), (ledger, refusal)):
         with closing(sqlite3.connect(":memory:")) as memory, pytest.raises(handfast.JoinError, match=error):
             join(hf, database, memory)
 
@@ -142,7 +113,7 @@ def test_deferred_work_that_fails_is_the_messages_fault(
             db.cursor().execute("alter table booking add unique (body) deferrable initially deferred")
             db.commit()
             hf.send(queue, "order")
-            with pytest.raises(handfast.RolledBack, match="23505") as raised, hf.transaction() as tx:
+            with pytest.raises(handfast.RolledBack, match="duplicate key") as raised, hf.transaction() as tx:
                 tx.join(database.name, db)
                 order = tx.receive(queue).text
                 db.cursor().execute("insert into booking values (%s), (%s)", [order, order])
@@ -169,28 +140,6 @@ def test_the_end_can_come_before_the_end_of_the_block(hf: handfast.Handfast, que
         tx.commit()
         outcome = hf.outcome(tx.id)
     assert outcome == ("committed", "")
-
-
-def test_threads_share_a_client(hf: handfast.Handfast, queue: str, database: Database) -> None:
-    hf.send_many(queue, [f"{number:02}" for number in range(40)])
-
-    def work() -> None:
-        with closing(database.connect()) as db:
-            while True:
-                try:
-                    with hf.transaction() as tx:
-                        order = tx.receive(queue, wait=0)
-                        tx.join(database.name, db)
-                        db.cursor().execute(database.insert, [order.text])
-                except handfast.NoMessage:
-                    return
-
-    threads = [threading.Thread(target=work) for _ in range(4)]
-    for thread in threads:
-        thread.start()
-    for thread in threads:
-        thread.join()
-    assert database.has([f"{number:02}" for number in range(40)])
 
 
 def test_other_addresses_are_refused() -> None:

@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import Iterator
 from contextlib import ExitStack, closing
-from pathlib import Path
 from typing import Any
 
 import psycopg
@@ -115,29 +114,6 @@ def test_the_block_does_not_start_after_a_rollback_during_the_opening_sql(
     tx = hf.transaction()
     with pytest.raises(handfast.HandfastError, match="was ended"), db.transaction(), tx.within(shop.name, execute):
         pytest.fail("the block has started")
-
-
-@pytest.mark.parametrize("way", ["join", "within"])
-def test_a_commit_of_the_program_dead_letters_the_message_of_another_server(
-    server: Handfast, hf: handfast.Handfast, queue: str, dead_letters: str, tmp_path: Path, way: str
-) -> None:
-    ledger = Database("ledger", "sqlite", 0, str(tmp_path / "shop.db"))
-    ledger.empty()
-    hf.send(queue, "order")
-    with (
-        Handfast(tmp_path, is_coordinator=True).running() as coordinator,
-        handfast.Handfast(coordinator.url) as client,
-        closing(ledger.connect()) as db,
-    ):
-        coordinator.add(ledger.name, "--database", ledger.url())
-        coordinator.add("north", "--service", server.url)
-        with pytest.raises(handfast.EndedByProgram), client.transaction() as tx, ExitStack() as block:
-            order = tx.queues("north").receive(queue)
-            tx.join(ledger.name, db) if way == "join" else block.enter_context(tx.within(ledger.name, db.execute))
-            db.execute(ledger.insert, [order.text])
-            db.commit()
-            raise KeyError
-        assert (ledger.bodies(), hf.receive(dead_letters, wait=30).text) == (["order"], "order")
 
 
 @pytest.mark.parametrize("is_asyncio", [False, True])

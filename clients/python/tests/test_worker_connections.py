@@ -1,6 +1,8 @@
-"""Tests a worker's own PostgreSQL connection, on which each commit of a chain begins the next transaction."""
+"""Tests a worker's own PostgreSQL connection."""
 
+import asyncio
 import contextlib
+import functools
 import inspect
 import itertools
 from collections.abc import Callable
@@ -19,7 +21,6 @@ from test_worker import running
 
 import handfast
 from handfast import AsyncTransaction, Received, Transaction
-from handfast._databases._branch import Isolation
 from handfast.worker import Worker
 
 DRIVERS: dict[str, Callable[[str], Any]] = {
@@ -31,9 +32,8 @@ DRIVERS: dict[str, Callable[[str], Any]] = {
 
 @pytest.fixture
 def shop(databases: Databases, monkeypatch: pytest.MonkeyPatch) -> Database:
-    """Also lifts limits on time, so that a slow machine has chains too."""
+    """Also lifts a limit on time, so that a slow machine has chains too."""
     monkeypatch.setattr("handfast.worker._depth.WORK_MAX", 600)
-    monkeypatch.setattr("handfast._databases._postgres.BEGINS_NEXT_FOR", 600)
     return databases("postgres")
 
 
@@ -49,7 +49,7 @@ def open_transactions(shop: Database) -> int:
         return int(db.execute(query).rowcount)
 
 
-@pytest.mark.parametrize(("driver", "round_trips"), [("psycopg", 3), ("psycopg2", 5), ("asyncpg", 6)])
+@pytest.mark.parametrize(("driver", "round_trips"), [("psycopg", 4), ("psycopg2", 6), ("asyncpg", 6)])
 def test_each_message_has_a_transaction_of_its_own_and_an_idle_worker_has_none(
     server: Handfast,
     hf: handfast.Handfast,
@@ -75,67 +75,37 @@ def test_each_message_has_a_transaction_of_its_own_and_an_idle_worker_has_none(
     assert min(later - earlier for earlier, later in itertools.pairwise(marks)) == round_trips
 
 
-def test_the_transaction_of_a_stale_follower_is_rolled_back(
-    server: Handfast, hf: handfast.Handfast, shop: Database, proxies: Proxies, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize("mode", ["join", "within"])
+def test_a_task_that_outlives_its_failed_handler_stores_nothing(
+    server: Handfast, hf: handfast.Handfast, shop: Database, mode: str
 ) -> None:
-    def expire() -> None:
-        if b"COMMIT; BEGIN" in proxy.requests[-1] and b"handfast_outcome" in proxy.requests[-1]:
-            monkeypatch.setattr("handfast.worker._depth.STALE_AFTER", 0)
+    orders, worker = filled(hf, ["order"], dead_letter=new_queue(hf), max_failures=1), Worker(server.url)
+    tasks: list[asyncio.Task[None]] = []
 
-    orders, worker, proxy = filled(hf, BODIES[:4]), Worker(server.url), proxies(shop.port)
-    monkeypatch.setattr("handfast.worker._depth.STALE_AFTER", 600)
-    proxy.before_request = expire
-    register = worker.handler(orders, prefetch=8, join={shop.name: lambda: shop.connect(proxy.port)})
-    register(lambda tx, order, db: db.execute(shop.insert, [order.text]))
-    drain(hf, worker, orders)
-    assert shop.bodies() == BODIES[:4]
-    assert any(b"ROLLBACK" in request for request in proxy.requests)
+    async def adapter(callback: Callable[..., Any]) -> None:
+        db = await connect()
+        try:
+            async with db.transaction():
+                await callback(db, db.execute)
+        finally:
+            await asyncio.wait(tasks, timeout=0.2)
+            await db.close()
 
+    async def keep_writing(db: Any) -> None:
+        with contextlib.suppress(psycopg.Error):
+            while True:
+                await db.execute(shop.insert, ["late"])
+                await asyncio.sleep(0.0005)
 
-# What a handler does after its insert, whether it then raises, and whether the row is then stored and the message dead.
-CARELESS = [
-    ("commit", False, True, True),
-    ("commit", True, True, True),
-    ("commit; begin", True, True, True),
-    ("rollback", False, False, True),
-    ("rollback", True, False, False),
-    ("select 1", True, False, False),
-    ("select 1 / 0", False, False, False),
-]
-
-
-@pytest.mark.parametrize("isolation", [None, *(["read committed"] if IS_NIGHTLY else [])])
-@pytest.mark.parametrize("driver", DRIVERS if IS_NIGHTLY else ["psycopg"])
-def test_a_careless_handler_stores_no_row_twice(
-    server: Handfast, hf: handfast.Handfast, shop: Database, driver: str, isolation: Isolation | None
-) -> None:
-    # The witness alternates, so each deed comes once after an even number of commits, and once after an odd one.
-    plan = [each for deed in CARELESS for good in (2, 3) for each in [*[None] * good, deed]]
-    deeds = {f"{number:02}": deed for number, deed in enumerate(plan)}
-    dead, shipments, worker = new_queue(hf), new_queue(hf), Worker(server.url)
-    orders = filled(hf, list(deeds), dead_letter=dead, retry=0.001)
-    pending = dict(deeds)
-
-    @worker.handler(orders, prefetch=4, join={shop.name: lambda: DRIVERS[driver](shop.url())}, isolation=isolation)
     async def book(tx: AsyncTransaction, order: Received, db: Any) -> None:
-        await execute(db, f"insert into booking values ('{order.text}')")
-        await tx.send_with_commit(shipments, order.text)
-        if deed := pending.pop(order.text, None):
-            with contextlib.suppress(Exception):
-                await execute(db, deed[0])
-            if deed[1]:
-                raise KeyError
+        tasks.append(asyncio.create_task(keep_writing(db)))
+        raise KeyError
 
-    def result(deed: tuple[str, bool, bool, bool] | None) -> tuple[bool, bool]:
-        if deed and isolation and deed[0].startswith("commit"):  # The guard makes it a rollback.
-            return False, not deed[1]
-        return deed[2:] if deed else (False, False)
-
+    connect = functools.partial(psycopg.AsyncConnection.connect, shop.url(), autocommit=True)
+    options: dict[str, Any] = {mode: {shop.name: connect if mode == "join" else adapter}}
+    worker.handler(orders, **options)(book)
     drain(hf, worker, orders)
-    results = {body: result(deed) for body, deed in deeds.items()}
-    assert texts(hf, dead) == [body for body, (_, is_dead) in results.items() if is_dead]
-    assert sorted(texts(hf, shipments)) == [body for body, (_, is_dead) in results.items() if not is_dead]
-    assert shop.bodies() == [body for body, (is_stored, is_dead) in results.items() if is_stored or not is_dead]
+    assert (len(tasks), shop.bodies()) == (1, [])
 
 
 @pytest.mark.parametrize("lost", ["lose_answer_to", *(["lose_request"] if IS_NIGHTLY else [])])
@@ -147,7 +117,7 @@ def test_a_database_that_is_lost_during_a_commit_repeats_and_reorders_no_message
     @worker.handler(orders, prefetch=4, join={shop.name: lambda: shop.connect(proxy.port)})
     def book(tx: Transaction, order: Received, db: Any) -> None:
         if order.text == BODIES[4] and not order.redelivered:
-            setattr(proxy, lost, b"COMMIT; BEGIN")
+            setattr(proxy, lost, b"COMMIT")
         db.execute(shop.insert, [order.text])
         tx.send_with_commit(shipments, order.text)
 

@@ -41,7 +41,6 @@ from .errors import (
     Unknown,
     Unreachable,
     Unreadable,
-    UnsafeSqliteWarning,
 )
 from .keypairs import PrivateKey, PublicKey, TrustedKeys
 from .messages import DeadLetter, Message, PeekedMessage, Received, Sent, Signer
@@ -102,7 +101,6 @@ __all__ = [
     "Unknown",
     "Unreachable",
     "Unreadable",
-    "UnsafeSqliteWarning",
     "Xid",
     "connect",
 ]

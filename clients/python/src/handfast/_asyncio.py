@@ -38,7 +38,7 @@ from .keypairs import EncryptTo, PublicKey, Sign
 from .messages import Message, Received, Sent, Signer
 
 if TYPE_CHECKING:
-    from ._databases._branch import Connection
+    from ._databases._driver import Connection
 
 
 class AsyncHandfast(AsyncAdministration):
@@ -249,7 +249,7 @@ class AsyncTransaction(AsyncQueueOperations, BaseTransaction):
         It may also be an `AsyncSession` or `AsyncConnection` of SQLAlchemy.
         Use it as usual afterwards, but do not call its `commit()` or `rollback()`.
 
-        `isolation` sets the level of the database's transaction. PostgreSQL then also refuses any other commit.
+        `isolation` sets the level of the database's transaction, which cannot change after the join.
         """
         await self._work.join(name, connection, isolation)
 

@@ -43,7 +43,7 @@ from .keypairs import EncryptTo, PublicKey, Sign
 from .messages import Message, Received, Sent, Signer
 
 if TYPE_CHECKING:
-    from ._databases._branch import Connection
+    from ._databases._driver import Connection
 
 
 class Handfast(Administration):
@@ -302,9 +302,10 @@ class Transaction(QueueOperations, BaseTransaction):
         It may also be a session or connection of SQLAlchemy, or Django's connection.
         Use it as usual afterwards, but do not call its `commit()` or `rollback()`.
 
-        With PyMySQL, the client flag `MULTI_STATEMENTS` saves round trips.
+        With `sqlite3`, the join replaces the connection's authorizer. With PyMySQL, the client flag
+        `MULTI_STATEMENTS` saves round trips.
 
-        `isolation` sets the level of the database's transaction. PostgreSQL then also refuses any other commit.
+        `isolation` sets the level of the database's transaction, which cannot change after the join.
         """
         run(self._work.join(name, connection, isolation))
 

@@ -33,7 +33,7 @@ from .keypairs import EncryptTo, Sign
 from .messages import Message, Received, received
 
 if TYPE_CHECKING:
-    from ._databases._branch import Connection
+    from ._databases._driver import Connection
     from .worker._work import HandlerWork
 
 # The most IDs in one request that discards sends.
@@ -394,6 +394,7 @@ class Work:
                 error = state.fault.rolled_back("rolled back", self.id)
                 await ending.roll_back(error, lambda: self.blame_for(error))
                 if ending.outcome.state != "committed":
+                    error.is_retryable |= self.within.error is not None and ending.verdict.retryable
                     raise error
             finally:
                 span.note(None, outcome=ending.outcome)
@@ -437,7 +438,7 @@ class Work:
             return
         state.advance(Phase.OVER)
         for branch in self.joins.branches.values():
-            branch.close()
+            branch.driver.close()
         for orm in state.orms:
             orm.abandon()
         for remote in self.joins.remotes.values():

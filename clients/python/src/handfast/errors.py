@@ -272,7 +272,3 @@ class RetryAfter(Exception):
 
     def __str__(self) -> str:
         return f"the handler asked for a retry after {self.delay:.12g}s"
-
-
-class UnsafeSqliteWarning(RuntimeWarning):
-    """Python's SQLite version has a bug that can lose committed rows when several processes write to one file."""

@@ -1,13 +1,8 @@
-"""Decides whether a rollback counts against the received messages (P22, P103).
+"""Describes the failure that has ended a transaction, so that the server can decide what it counts (P22, P103).
 
-- If a database of the transaction rejected their values, it counts in `attempts`.
 - An interrupt is not counted, and neither is `RetryAfter`.
-- An outage of a database or the server is reported as such. The server counts it only if other messages succeed.
-- So is a fault of the schema or of storage, such as a missing column (P151).
-- Any other exception has an unknown cause and counts in `abandoned`.
-- A failure of a batch names no message, so it never counts in `attempts`.
-
-The errors of databases go to the server as causes, and it has the last word on them (P170).
+- A failure of Handfast itself is reported as an outage. The server counts it only if other messages succeed.
+- Any other exception has an unknown cause. The errors of databases go with it, and the server judges them (P170).
 """
 
 from __future__ import annotations
@@ -17,7 +12,7 @@ import traceback
 from typing import TYPE_CHECKING
 
 from .. import _wire as wire
-from .._databases._facts import causes, fact_of, is_outage, mysql_number, sqlstate, without_undone
+from .._databases._facts import causes, fact_of, is_outage, mysql_number, sqlstate, withhold, without_undone
 from .._location import located, shortened
 from ..errors import (
     BadEncryption,
@@ -29,7 +24,6 @@ from ..errors import (
     RetryAfter,
     Unknown,
 )
-from ._local_blame import guess_blame
 
 if TYPE_CHECKING:
     from .._within._within import Within
@@ -37,9 +31,6 @@ if TYPE_CHECKING:
     from ._state import State
 
 HIDDEN = "the text is hidden, because it may quote an encrypted message"
-
-# PostgreSQL's error for each statement after the one that has aborted the transaction.
-IS_ABORTED = "25P02"
 
 
 def blame(error: object, kind: int = wire.Blame.MESSAGE) -> wire.Blame:
@@ -108,35 +99,27 @@ def blame_for(error: BaseException | None, state: State, joins: Joins, within: W
 
 
 def _blame_for_causes(found: list[BaseException], state: State, joins: Joins, within: Within) -> wire.Blame:
-    errors, loss = without_undone(found), _connection_loss(found, state, joins)
-    # An error of the opening SQL is none of the message's.
-    enlisted = None if isinstance(found[0], JoinError) else within.enlisted
-    kind, culprit = guess_blame(errors, list(joins.branches.values()), enlisted, loss)
-    # A bare timeout names no source, but the state of a joined connection shows whether it has ended a statement.
-    is_interrupted = any(branch.was_interrupted for branch in joins.branches.values())
-    if kind == wire.Blame.UNKNOWN and is_interrupted and any(isinstance(each, TimeoutError) for each in found):
-        kind = wire.Blame.OUTAGE
-    first_error = errors[-1] if IS_ABORTED in map(sqlstate, errors) and fact_of(errors[-1]) else None
-    culprit = culprit or first_error or found[0]
-    if state.held.has_ciphertext:
-        text = _without_text(culprit)
-    elif kind == wire.Blame.MESSAGE:
-        text = str(culprit)
-    else:
-        text = "".join(traceback.format_exception_only(type(culprit), culprit)).strip()
-    told = blame(located(text, found), kind)
-    if any(isinstance(each, JoinError) for each in found):
-        return told  # The failed statement was Handfast's own.
+    kind = wire.Blame.OUTAGE if any(map(is_outage, found)) else wire.Blame.UNKNOWN
+    # After a `JoinError`, the failed statement was Handfast's own.
+    errors = [] if any(isinstance(each, JoinError) for each in found) else without_undone(found)
+    facts, culprit = [], found[0]
     for error in errors:
         if fact := fact_of(error):
             fact.resource = _resource_of(error, fact.database, joins, within)
-            fact.message = "" if state.held.has_ciphertext else fact.message
-            told.causes.append(fact)
+            if state.held.has_ciphertext:
+                withhold(fact)
+            facts.append(fact)
+            culprit = culprit if fact.condition == fact.CONNECTION else error
     if state.held.keys and any(isinstance(each, QueueNotFound) for each in errors):
         # The refusal may come from another queue manager, or from a request outside of the transaction (P227).
-        told.causes.append(wire.DatabaseError(wire.DatabaseError.SCHEMA))
-    if loss is not None:
-        told.causes.append(wire.DatabaseError(loss))
+        facts.append(wire.DatabaseError(wire.DatabaseError.SCHEMA))
+    # A bare timeout names no source, but the state of a joined connection shows whether it has ended a statement.
+    is_interrupted = any(branch.was_interrupted for branch in joins.branches.values())
+    if is_interrupted and any(isinstance(each, TimeoutError) for each in errors):
+        facts.append(wire.DatabaseError(wire.DatabaseError.TIMEOUT))
+    text = _without_text(culprit) if state.held.has_ciphertext else "".join(traceback.format_exception_only(culprit))
+    told = blame(located(text.strip(), found), kind)
+    told.causes = facts + connection_loss(errors, state, joins)
     return told
 
 
@@ -149,15 +132,15 @@ def _resource_of(error: BaseException, database: str, joins: Joins, within: With
     return joins.within if joins.within and within.kind.startswith((database, "odbc")) else ""
 
 
-def _connection_loss(found: list[BaseException], state: State, joins: Joins) -> int | None:
-    """The condition to report if the connection of a branch is lost."""
+def connection_loss(found: list[BaseException], state: State, joins: Joins) -> list[wire.DatabaseError]:
+    """The cause to report if the connection of a branch is lost."""
     # SQLAlchemy closes a lost connection before its branch can notice.
     is_invalidated = any(getattr(cause, "connection_invalidated", False) for cause in found)
     lost = [branch for branch in joins.branches.values() if branch.is_lost or is_invalidated]
     # MariaDB drops the connection at a statement that is too large. Escaping can double the size of a value.
-    if any(2 * state.held.bytes > branch.statement_bytes_max for branch in lost):
-        return wire.DatabaseError.OVERSIZED
-    return wire.DatabaseError.CONNECTION if lost else None
+    is_oversized = any(0 < branch.joining.script.statement_bytes_max < 2 * state.held.bytes for branch in lost)
+    condition = wire.DatabaseError.OVERSIZED if is_oversized else wire.DatabaseError.CONNECTION
+    return [wire.DatabaseError(condition)] if lost else []
 
 
 def _without_text(error: BaseException) -> str:

@@ -1,13 +1,13 @@
 """Commits or rolls back a transaction. A commit has four steps:
 
-1. The client finishes all branches: two-phase databases prepare, and the last resource's branch is validated.
+1. The client finishes all branches: two-phase databases prepare, and the last resource runs the script's `close`.
    Branches at other queue managers are ended, and the coordinator prepares them. Any failure rolls everything back.
 2. The client sends a commit request that lists the prepared branches. If there is no last resource, the response is
-   the outcome. A last resource that is the only branch is validated after this request, during the coordinator's fsync.
+   the outcome. A last resource that is the only branch is closed after this request, during the coordinator's fsync.
 3. Otherwise, the coordinator durably records that the last resource decides, and responds with `go` (P11). The client
-   writes the marker row and commits at that database. This commit is the decision.
-4. The client reports the result, and the coordinator responds with the outcome. If the client reports that the result
-   is uncertain, the coordinator queries the database itself (P12).
+   commits at that database, with the marker row. This commit is the decision.
+4. The client reports the result, and the coordinator responds with the outcome. Unless the errors of a failed commit
+   prove a rollback, the coordinator queries the database itself (P12).
 """
 
 from __future__ import annotations
@@ -22,9 +22,10 @@ from .. import _wire as wire
 from .._arguments import as_text
 from .._clock import monotonic
 from .._connection._session import Call, Server, Session
-from .._databases._branch import Branch, Decision, Failure
-from .._databases._facts import causes, is_abort
+from .._databases._branch import Branch
+from .._databases._facts import causes
 from .._io import run
+from .._location import located
 from ..errors import (
     COMMIT_UNDER_WAY,
     EndedByProgram,
@@ -35,7 +36,7 @@ from ..errors import (
     RolledBack,
     Unknown,
 )
-from ._blame import HIDDEN, blame, blame_for_request, is_counted, of_batch
+from ._blame import HIDDEN, blame, blame_for_request, connection_loss, is_counted, of_batch
 
 if TYPE_CHECKING:
     from ._joins import Joins
@@ -74,8 +75,8 @@ class Ending:
     def __init__(self, state: State, joins: Joins) -> None:
         self.outcome = UNDECIDED
         self.is_counted = False
-        self.is_delayed = False
-        """The server has found an error of the schema, and spaces the retries of the messages (P132)."""
+        self.verdict = wire.TransactionOutcome()
+        """The server's judgement of the causes that were reported with the rollback (P170)."""
         self.is_database_open = False
         """The application has yet to end a transaction that may have an early marker, so a rollback does not wait."""
         self.is_held = False
@@ -100,13 +101,11 @@ class Ending:
         # The progress of the commit, which `recover` uses.
         self._request: wire.Commit | None = None
         self._deciding: Branch | None = None
-        self._decision: Decision | None = None
+        self._has_committed = False
         # The server may have delegated to an early marker, which then decides even after a request to roll back.
         self._follows_marker = False
         # The coordinator rolls back the other queue managers, with the blame that its check of the marker gives.
         self._leaves_remotes = False
-        # The blame that the server has decided from the causes of a rollback.
-        self._decided_blame: wire.Blame | None = None
 
     async def commit(self, sends: list[wire.NewMessage]) -> None:
         """Commits with the last `sends`, and raises an exception for any other outcome."""
@@ -169,7 +168,7 @@ class Ending:
         self._conclude(outcome)
 
     async def _ask(self, ask: wire.Commit, *, is_early: bool) -> wire.Go | wire.TransactionOutcome:
-        """Requests the commit. `is_early`: the last resource is validated meanwhile, and its failure comes first."""
+        """Requests the commit. `is_early`: the last resource is closed meanwhile, and its failure comes first."""
         assert self._session
         self._request = ask
         try:
@@ -189,12 +188,14 @@ class Ending:
                 raise await self._reject(f"closed or reused its connection to {branch.name}, and may have committed")
 
     async def _finish(self) -> None:
-        """Prepares or validates every branch."""
+        """Prepares or closes every branch."""
         for branch in self._branches:
             try:
                 await branch.finish()
-            except Failure as failure:
-                raise await self._fail(branch, failure) from failure
+            except Exception as error:
+                told = await self._blame_for_step(branch, wire.DatabaseError.CLOSE, error)
+                await self._tell_rollback(told, f"{branch.name} could not commit: {error}")
+                raise await self._failed(branch, error, told) from error
         for remote in self._remotes:
             try:
                 await remote.end()
@@ -207,15 +208,18 @@ class Ending:
     async def _decide(self, last: Branch, go: wire.Go) -> None:
         """Commits at the last resource after `go`."""
         self._follows_marker = last.joining.has_early_marker
+        self._deciding = last
         try:
-            for sql in go.sql:
-                await last.probe(sql)
-            self._deciding = last
-            decision = self._decision = await last.commit()
-        except Failure as failure:
-            self._deciding = None
-            raise await self._fail(last, failure) from failure
-        is_certain = decision.is_committed and not go.verifies
+            await last.commit(go.sql)
+        except Exception as error:
+            told = await self._blame_for_step(last, wire.DatabaseError.COMMIT, error)
+            outcome = self.outcome = await self._report(False, self._complete(told))
+            if outcome.state == "rolled back":
+                self.is_counted = is_counted(self.verdict.blame or wire.Blame())
+                raise await self._failed(last, error, told) from error
+            self._conclude(outcome)
+            return
+        self._has_committed, is_certain = True, not go.verifies
         if self.may_go_ahead and is_certain:
             assert self._session
             # Without the report, the coordinator finds the marker row (P12).
@@ -223,20 +227,19 @@ class Ending:
                 await self._session.tell(wire.ReportOutcome(self._id, committed=True, ahead=True))
             self.outcome, self.unconfirmed_on = COMMITTED, self._session
             return
-        outcome = await self._report(decision.is_committed)
+        outcome = await self._report(True)
         if outcome.state == "rolled back" and is_certain:
             outcome = Outcome("heuristic", f"{last.name} has committed, and the coordinator has rolled back")
-        elif outcome.state == "rolled back" and decision.error:
-            outcome = Outcome("rolled back", f"{last.name} could not commit: {decision.error}")
         self._conclude(outcome)
 
-    async def _report(self, is_committed: bool) -> Outcome:
+    async def _report(self, is_committed: bool, told: wire.Blame | None = None) -> Outcome:
         """Reports the result of the commit. Returns the coordinator's outcome."""
         assert self._session
         until = monotonic() + ASKED_FOR
         try:
-            ask = wire.ReportOutcome(self._id, is_committed)
-            outcome = known(await self._session.ask(ask, wire.TransactionOutcome, ASKED_FOR))
+            ask = wire.ReportOutcome(self._id, is_committed, blame=told)
+            self.verdict = await self._session.ask(ask, wire.TransactionOutcome, ASKED_FOR)
+            outcome = known(self.verdict)
         except RequestError:
             # A report over another session decides nothing (P11). The coordinator asks the database itself.
             self._session.close()
@@ -254,9 +257,9 @@ class Ending:
         if self._request or self._session.is_torn:
             await self._session.settle()
         if self._deciding is not None:
-            if self._decision is None:
-                self._deciding.close()
-            self.outcome = await self._report(self._decision is not None and self._decision.is_committed)
+            if not self._deciding.is_ended:
+                self._deciding.driver.close()
+            self.outcome = await self._report(self._has_committed)
             return
         await self._roll_back_databases()
         await self._request_rollback(wire.Blame())
@@ -266,7 +269,7 @@ class Ending:
         """Releases the connections. If the outcome is unknown, closes them so the coordinator can resolve it (P21)."""
         for branch in self._branches:
             if self.outcome == UNDECIDED and not branch.is_ended:
-                branch.close()
+                branch.driver.close()
             branch.release()
         for remote in self._remotes:
             remote.release()
@@ -306,22 +309,29 @@ class Ending:
         reason = self.outcome.reason if isinstance(self.outcome, DatabaseOpen) else ""
         return Unknown(self._id, functools.partial(ask_blocking, self._server, self._id), reason)
 
-    async def _fail(self, branch: Branch, failure: Failure) -> RolledBack:
+    async def _blame_for_step(self, branch: Branch, step: int, error: Exception) -> wire.Blame:
+        """Rolls the databases back after an error of the script, and describes it."""
         await self._roll_back_databases()
-        if error := await self._reject_if_ended([]):
-            return error
-        text = f"{branch.name} could not commit: {failure}"
-        # An error does not count against the messages if the database is unhealthy (P22).
-        kind = wire.Blame.OUTAGE if failure.kind == wire.Blame.MESSAGE and branch.is_lost else failure.kind
-        if failure.is_timeout:
-            kind = wire.Blame.OUTAGE
-        told = blame(f"{branch.name} could not commit: {HIDDEN}" if self._state.held.has_ciphertext else text, kind)
-        if failure.fact and not branch.is_lost:
-            message = "" if self._state.held.has_ciphertext else failure.fact.message
-            told.causes = [dataclasses.replace(failure.fact, resource=branch.name, message=message)]
-        await self._tell_rollback(told, text)
-        is_retryable = failure.is_retryable and (kind != wire.Blame.MESSAGE or self._state.held.has_batch)
+        detail = HIDDEN if self._state.held.has_ciphertext else str(error).strip()
+        told = blame(f"{branch.name} could not commit: {detail}", wire.Blame.UNKNOWN)
+        told.causes = self._state.describe(error, step, branch.name) + connection_loss([], self._state, self._joins)
+        return told
+
+    async def _failed(self, branch: Branch, error: Exception, told: wire.Blame) -> RolledBack:
+        """The exception for an error of the script, by the server's verdict."""
+        verdict = self.verdict = self.verdict if self.verdict.blame else await self._state.classify(told.causes)
+        if verdict.ended_by_program:
+            return self._ended_at(branch.name)
+        is_retryable = verdict.retryable or self._state.held.has_batch
+        text = f"{branch.name} could not commit: {str(error).strip()}{verdict.advice and f'; {verdict.advice}'}"
         return RolledBack(f"rolled back: {text}", self._id, is_retryable=is_retryable)
+
+    def _ended_at(self, name: str) -> EndedByProgram:
+        if self.verdict.blame and self.verdict.blame.kind == wire.Blame.REJECT:
+            return self._ended_by_program(f"committed or rolled back at {name}")
+        return EndedByProgram(
+            f"rolled back: {name} has refused that the program ends the transaction; {self._remedy}", self._id
+        )
 
     async def roll_back(self, error: BaseException | None, told: Callable[[], wire.Blame]) -> None:
         """Rolls back the databases first, so that their rows are free when the messages are back in their queues.
@@ -330,24 +340,21 @@ class Ending:
         """
         await self._roll_back_databases()
         found = [] if error is None else causes(error, self._state.outer)
-        ended = await self._reject_if_ended(found)
-        if ended is None:
+        ended = None
+        if names := [each.name for each in self._branches if each.has_autocommitted]:
+            ended = await self._reject(f"committed or rolled back at {', '.join(names)}")
+        elif names := [each.name for each in self._branches if any(map(each.driver.has_refused, found))]:
+            ended = self._ended_at(names[0])
+            await self._tell_rollback(blame(located(str(ended), found), wire.Blame.UNKNOWN), "")
+        else:
             await self._tell_rollback(told(), "")
         if error is not None and not isinstance(error, Exception):
             return
+        self._check_rollback(ended or error)
+        if self.verdict.ended_by_program and self._branches and not isinstance(error, EndedByProgram):
+            ended = self._ended_at(" or ".join(each.name for each in self._branches))
         if ended:
             raise ended from error
-        self._check_rollback(error)
-        for branch in self._branches:
-            if any(map(branch.has_refused_end, found)):
-                text = f"rolled back: {branch.name} has refused that the program ends the transaction; {LEAVE_IT}"
-                raise EndedByProgram(text, self._id) from error
-
-    async def _reject_if_ended(self, errors: list[BaseException]) -> EndedByProgram | None:
-        """`errors`: the exception that ended the work, and its causes."""
-        is_aborted = any(map(is_abort, errors))
-        names = [each.name for each in self._branches if each.was_ended or (each.is_unaccounted and not is_aborted)]
-        return await self._reject(f"committed, rolled back or closed at {', '.join(names)}") if names else None
 
     async def _reject(self, deed: str) -> EndedByProgram:
         """Dead-letters the received messages at once, because each further delivery would write their rows again.
@@ -374,9 +381,17 @@ class Ending:
         for remote in [] if self._leaves_remotes else self._remotes:
             await remote.roll_back(told)
 
-    async def _tell_rollback(self, told: wire.Blame, reason: str, *, is_for_all: bool = False) -> None:
+    def _complete(self, told: wire.Blame, *, is_for_all: bool = False) -> wire.Blame:
+        """Adapts a blame to a batch or a group. From the causes, the server learns whether rows may be stored."""
+        facts = told.causes
         if self._state.held.has_batch and not is_for_all:
             told = self.group_blame or of_batch(told)
+            # The server would replace a group's outage with what the causes count.
+            facts = [] if told is self.group_blame and told.kind != wire.Blame.NONE else facts
+        return dataclasses.replace(told, causes=self._state.undo_errors + facts)
+
+    async def _tell_rollback(self, told: wire.Blame, reason: str, *, is_for_all: bool = False) -> None:
+        told = self._complete(told, is_for_all=is_for_all)
         if self._session and self._request:
             # The coordinator refuses a rollback between a commit request and its `go` (P11).
             await self._session.settle()
@@ -388,7 +403,7 @@ class Ending:
         is_checked = isinstance(outcome, (RowsStored, DatabaseOpen)) and outcome.state == "rolled back"
         is_otherwise = self._follows_marker and outcome.state != "rolled back"
         self.outcome = outcome if is_checked or is_otherwise else Outcome("rolled back", reason)
-        self.is_counted = is_counted(self._decided_blame or told) or isinstance(outcome, RowsStored)
+        self.is_counted = is_counted(self.verdict.blame or told) or isinstance(outcome, RowsStored)
         if self._has_early_marker() and self.outcome.state == "rolled back":
             await self._roll_back_remotes(told)
 
@@ -409,7 +424,7 @@ class Ending:
         ask = wire.Rollback(self._id, told, self.is_database_open)
         outcome = await tell_rollback(self._session, ask)
         if isinstance(answer := self._session.late_answer(ask), wire.TransactionOutcome):
-            self._decided_blame, self.is_delayed = answer.blame, answer.delayed
+            self.verdict = answer
         self._leaves_remotes = self._has_early_marker() and (outcome != UNDECIDED or self.is_database_open)
         return outcome
 

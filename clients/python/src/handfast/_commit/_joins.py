@@ -10,7 +10,7 @@ from .. import _wire as wire
 from .._clock import monotonic
 from .._connection._service_keys import service_key
 from .._connection._session import Server, Session, Withdrawn
-from .._databases._branch import EARLY_KINDS, ODBC, Branch, Joining, branch_on, join
+from .._databases._branch import Branch, Joining, join
 from .._io import on_error
 from .._orms._orm import Orm, orm_of
 from ..errors import JoinError, Refused, RequestError
@@ -51,23 +51,19 @@ class Joins:
             joining = await self._joining(name)
             joining.level, orm = level, orm_of(connection, work)
             self.branches[name] = await self._start(joining, orm or connection)
-            self.branches[name].start_timer(self._state.deadline)
             if joining.has_early_marker:
                 self.is_database_open = False
             if orm and orm not in self._state.orms:
                 self._state.orms.append(orm)
 
     async def _joining(self, name: str) -> Joining:
-        state, until = self._state, self._state.waits_end()
         resource, enlisted = await self.enlist(name, wire.Enlist.JOINED)
-        if resource.kind == ODBC:
-            raise JoinError._misuse(
-                f"{name} is registered over ODBC, and cannot join; use within in a transaction of your own"
-            )
-        joining = Joining(state.server.io, resource, state.id or "", state.seconds_left(), until, probes=enlisted.sql)
-        if resource.kind in EARLY_KINDS:
-            joining.has_early_marker = self.is_database_open = True
-            joining.is_marked = name == self._marked
+        if enlisted.script is None:
+            remedy = {"participant": "enlist", "service": "queues"}.get(resource.kind, "within")
+            raise JoinError._misuse(f"{name} is registered as {resource.kind}, and cannot join; use {remedy}")
+        joining = Joining(self._state, resource, enlisted.script, enlisted.script_without_xa)
+        joining.is_marked = name == self._marked
+        self.is_database_open |= joining.has_early_marker
         return joining
 
     async def _start(self, joining: Joining, connection: object) -> Branch:
@@ -78,7 +74,7 @@ class Joins:
         with self._failing(f"joining {name}", unless_refused=False):
             joining = await self._joining(name)
             if joining.has_early_marker:
-                await branch_on(joining, connection).mark_early()
+                await Branch(joining, connection).mark_early()
                 self._marked = name
 
     async def add_participant(self, name: str) -> None:
@@ -99,7 +95,7 @@ class Joins:
         return self.remotes[name].session, wire.Transaction(xid=self.remotes[name].xid)
 
     async def enlist(
-        self, name: str, marker: int = wire.Enlist.LAST, anchor: wire.Anchor | None = None
+        self, name: str, marker: int = wire.Enlist.LAST, anchor: wire.Anchor | None = None, limit_ms: int = 0
     ) -> tuple[wire.Resource, wire.Enlisted]:
         state = self._state
         assert state.id
@@ -107,7 +103,8 @@ class Joins:
             late = f"the transaction has exceeded its timeout of {state.timeout or TIMEOUT:g} s"
             remedy = "begin it with a larger timeout=, or raise the option TIMEOUT of Django's TASKS"
             raise JoinError(f"{name} cannot join, because {late}; {remedy}")
-        enlisted = await self._ask(wire.Enlist(state.id, name, self.dependent, marker, anchor), state.waits_end())
+        ask = wire.Enlist(state.id, name, self.dependent, marker, anchor, marker != wire.Enlist.LAST, limit_ms)
+        enlisted = await self._ask(ask, state.waits_end())
         return enlisted.resource or wire.Resource(name), enlisted
 
     async def _ask(self, ask: wire.Enlist, until: float) -> wire.Enlisted:

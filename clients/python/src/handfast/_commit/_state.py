@@ -14,6 +14,7 @@ from .. import _wire as wire
 from .._arguments import as_seconds
 from .._clock import monotonic
 from .._connection._session import Server, Session, Withdrawn
+from .._databases._facts import causes, fact_of, withhold, without_undone
 from .._io import Owner
 from .._sends import LastSends, Sends
 from ..errors import INVALID, HandfastError, Refused, RequestError, RolledBack
@@ -26,6 +27,8 @@ TIMEOUT = 60.0
 
 # A join times out this long before the transaction does, so that a busy database does not count against the messages.
 JOIN_MARGIN = 2.0
+
+CLASSIFIED_WITHIN = 5.0
 
 HAS_ENDED = "this transaction has ended; make the call before the commit and not in its hooks, or begin another one"
 IS_PREPARED = "this transaction has left within, and is prepared; make the call inside that block"
@@ -104,6 +107,8 @@ class State:
         """The joined ORMs whose own transaction has not ended."""
         self.calls: list[tuple[str, Coroutine[Any, Any, object]]] = []
         """The calls of the asyncio client, with their names. The commit is refused if one has not been started."""
+        self.undo_errors: list[wire.DatabaseError] = []
+        """The errors of the script's `undo`, which every rollback reports."""
         self.outer = sys.exc_info()[1]
         """The exception that was being handled at the start. Python links it to every later one."""
         self._take_session = take_session
@@ -203,6 +208,28 @@ class State:
             failure = ended_early(call) if isinstance(error, Withdrawn) else error
             self.fail(call, failure, unless_refused=unless_refused)
             raise failure  # noqa: B904
+
+    def describe(self, error: BaseException, step: int, resource: str) -> list[wire.DatabaseError]:
+        """The facts of an error of the script, which the driver or an ORM may have wrapped."""
+        found = causes(error, self.outer)
+        facts = list(filter(None, map(fact_of, without_undone(found))))
+        if not facts and any(isinstance(each, OSError) for each in found):
+            facts = [wire.DatabaseError(wire.DatabaseError.CONNECTION)]
+        for fact in facts:
+            fact.step, fact.resource = step, resource
+            if self.held.has_ciphertext and step not in (fact.OPEN, fact.ROLL_BACK):
+                withhold(fact)
+        return facts
+
+    async def classify(self, facts: list[wire.DatabaseError]) -> wire.TransactionOutcome:
+        """Asks for the server's verdict ahead of the rollback. The transaction's session may be busy or lost."""
+        if not facts:
+            return wire.TransactionOutcome()
+        ask = wire.Classify(wire.Blame(wire.Blame.UNKNOWN, causes=facts))
+        try:
+            return await self.server.ask(ask, wire.TransactionOutcome, CLASSIFIED_WITHIN)
+        except RequestError:
+            return wire.TransactionOutcome(retryable=True)
 
     def check_awaited(self) -> None:
         calls, self.calls = self.calls, []

@@ -1,117 +1,78 @@
-"""Runs a PostgreSQL branch on an asyncpg connection, which may be lent by a pool.
+"""A connection of asyncpg, which may be lent by a pool.
 
-asyncpg does not tell which statement of a query has failed, so each step is a query of its own. The branch begins with
-`connection.transaction()`, so that the program's own `transaction()` blocks become savepoints.
+The branch begins with `connection.transaction()`, so that the program's own `transaction()` blocks become savepoints.
 """
 
 import asyncio
-import socket
-import struct
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Any
 
 import asyncpg
 
-from .._io import Blocking
-from ..errors import JoinError
-from ._branch import CANCEL_WITHIN, Joining
-from ._postgres import Error, PostgresBranch, Run, Step, as_text
-
-CANCEL_REQUEST = 80877102
+from .._io import Blocking, Io
+from .._wire import Script
+from ._driver import Driver, StillRunning
 
 
-class AsyncpgBranch(PostgresBranch):
+class Asyncpg(Driver):
     tracks_transaction = True
+    # It is `None` if the branch has adopted a transaction, whose owner ends it.
+    _transaction: Any = None
 
-    def __init__(self, joining: Joining, connection: Any) -> None:
+    def __init__(self, io: Io, connection: Any) -> None:
+        super().__init__(io, _behind(connection))
         self._given = connection
-        self._connection = _behind(connection)
-        self._transaction: Any = None
-        self._was_busy = False
-        super().__init__(joining, self._connection)
 
-    async def check(self) -> bool:
-        if isinstance(self.io, Blocking):
-            raise JoinError._misuse(f"the connection given for {self.name} belongs to asyncio; use AsyncHandfast")
-        if self._connection is None or self._connection.is_closed():
-            raise self.joining.connection_is_closed()
-        return bool(self._connection.is_in_transaction())
+    def misuse(self) -> str:
+        return "belongs to asyncio; use AsyncHandfast" if isinstance(self.io, Blocking) else ""
+
+    async def is_in_transaction(self, script: Script, within: float) -> bool:
+        return bool(self.connection.is_in_transaction())
+
+    async def enter(self, begin: Sequence[str], within: float) -> Sequence[str]:
+        self._transaction = self.connection.transaction()
+        await self._attempt(self._transaction.start, within)
+        return []
+
+    async def leave(self, within: float) -> None:
+        if self._transaction is not None:
+            await self._attempt(self._transaction.rollback, within)
+
+    def has_autocommitted(self) -> bool:
+        return not self.is_closed() and not self.connection.is_in_transaction()
+
+    def is_interrupted(self) -> bool:
+        return not self.is_closed() and bool(self.connection._protocol._is_cancelling())
+
+    def is_closed(self) -> bool:
+        return self.connection is None or bool(self.connection.is_closed())
 
     def is_closed_by_program(self) -> bool:
         """Whether the connection is back in its pool. asyncpg does not tell a closed connection from a lost one."""
-        return _behind(self._given) is None and not self._connection.is_closed()
-
-    def is_interrupted(self) -> bool:
-        return not self._connection.is_closed() and bool(self._connection._protocol._is_cancelling())
-
-    async def _enter(self) -> Error | None:
-        self._transaction = self._connection.transaction()
-        return await self._attempt(self._transaction.start)
-
-    def _take_over(self, previous: AsyncpgBranch) -> None:
-        super()._take_over(previous)
-        self._transaction = previous._transaction
-
-    async def _leave(self) -> None:
-        # The owner of an adopted transaction ends it.
-        transaction, self._transaction = self._transaction, None
-        if transaction is not None and await self._attempt(transaction.rollback):
-            self.close()
-
-    async def roll_back(self) -> bool:
-        """A statement that is still running, as after a failed `gather`, prevents the rollback but is no outage."""
-        return await super().roll_back() or self._was_busy
-
-    def close(self) -> None:
-        if not self._connection.is_closed() and not self.is_closed_by_program():
-            self._connection.terminate()
+        return _behind(self._given) is None and not self.is_closed()
 
     def fileno(self) -> int:
-        return int(self._connection._transport.get_extra_info("socket").fileno())
+        return int(self.connection._transport.get_extra_info("socket").fileno())
 
-    def cancel_statement(self) -> None:
-        """asyncpg's own cancellation needs the event loop."""
-        own, session = self._connection._transport.get_extra_info("socket"), self._connection._protocol
-        with socket.socket(own.family) as other:
-            other.settimeout(CANCEL_WITHIN)
-            other.connect(own.getpeername())
-            other.sendall(struct.pack("!4i", 16, CANCEL_REQUEST, session.backend_pid, session.backend_secret))
-            other.recv(1)
+    def close(self) -> None:
+        if not self.is_closed() and not self.is_closed_by_program():
+            self.connection.terminate()
 
-    async def _run(self, *steps: Step) -> Run:
-        run = Run([], [], None)
+    async def run(self, statements: Sequence[str], within: float) -> None:
+        await self._attempt(lambda: self.connection.execute("; ".join(statements)), within)
 
-        async def run_all() -> None:
-            for step in steps:
-                # Only a query of one statement returns rows.
-                commands, query = (step[:-1], step[-1]) if step[-1].startswith("SELECT") else (step, None)
-                tag = await self._connection.execute("; ".join(commands)) if commands else ""
-                if query:
-                    row = await self._connection.fetchrow(query, record_class=asyncpg.Record)
-                    run.row[:] = map(as_text, row or ())
-                count = tag.rpartition(" ")[2]
-                run.rows.append(int(count) if count.isdigit() else 0)
-
-        return run._replace(error=await self._attempt(run_all))
-
-    async def _attempt(self, call: Callable[[], Awaitable[object]]) -> Error | None:
-        timer = asyncio.get_running_loop().call_later(self.patience, self.close)
+    async def _attempt(self, call: Callable[[], Awaitable[object]], within: float) -> None:
+        timer = asyncio.get_running_loop().call_later(within, self.close)
         try:
             await call()
-        except (asyncpg.PostgresError, asyncpg.InterfaceError, asyncpg.InternalClientError, OSError) as error:
-            if getattr(error, "severity_en", None):
-                names = ("severity_en", "sqlstate", "message", "detail", "table_name", "schema_name")
-                return Error.of_server(*(getattr(error, name) or "" for name in names))
-            self.close()
-            self._was_busy |= "another operation is in progress" in str(error)
-            # The program may have closed the connection, or may still be running a statement on it.
-            return Error(str(error) or "no answer in time", may_recur=isinstance(error, asyncpg.InterfaceError))
-        except BaseException:
-            self.close()
+        except BaseException as error:
+            if not getattr(error, "severity_en", None):
+                self.close()
+            if "another operation is in progress" in str(error):
+                raise StillRunning from None
             raise
         finally:
             timer.cancel()
-        return None
 
 
 def _behind(connection: Any) -> Any:

@@ -11,35 +11,11 @@ from collections.abc import Sequence
 
 from .._location import shortened
 from .._wire import DatabaseError
-from ..errors import HandfastError, JoinError, NoMessage, Refused, RequestError, Unknown, UnsafeSqliteWarning
-from ._recipe import recipe
+from ..errors import HandfastError, JoinError, NoMessage, Refused, RequestError, Unknown
 
 POSTGRES_DRIVERS = ("psycopg", "psycopg2", "asyncpg")
 MYSQL_DRIVERS = ("pymysql", "MySQLdb", "mysql")
 DRIVERS = {"postgres": POSTGRES_DRIVERS, "mysql": MYSQL_DRIVERS, "sqlite": ("sqlite3",)}
-
-# The recipes list these errors as the database's fault, but in a program one message can cause them every time.
-# A statement after an error that the program caught, and others that do not suit the state of the transaction:
-POSTGRES_MISUSE = ("25000", "25001", "25P01", "25P02", "2D")
-# The database ended the session, because the handler was too slow or a statement was too large:
-POSTGRES_SESSION_LIMITS = ("25P03", "25P04")
-MYSQL_SESSION_LIMITS = (1153, 4031)
-
-# A statement or a transaction has exceeded its time limit, which also happens behind a lock.
-POSTGRES_TIMEOUTS = ("57014", "25P04")
-
-POSTGRES_NO_PRIVILEGE, MYSQL_NO_PRIVILEGE = "42501", (1142, 1143)
-
-# Refusals of a login that the recipe lists otherwise or not at all, and the numbers of the client library's errors.
-MYSQL_LOGIN = (1044, 1049, 1130, 1698, 1862, 3118, 4151)
-MYSQL_CLIENT = (*range(2000, 2014), 2026, 2055)
-
-# MariaDB refuses a statement that would end an XA transaction, and any write after a deadlock in one.
-MYSQL_XA_STATE = 1399
-MYSQL_DEADLOCK, MYSQL_GONE_AWAY, MYSQL_LOST = 1213, 2006, 2013
-
-# The SQLSTATEs of ODBC for lost connections and conflicts, and for timeouts.
-ODBC_OUTAGE, ODBC_TIMEOUT = ("08", "40", "HYT"), "HYT"
 
 # The errors of PostgreSQL that can follow an earlier one: of the connection, the transaction's state or a savepoint.
 POSTGRES_SEQUELS = ("08", "25", "2D", "3B", "57P")
@@ -67,7 +43,7 @@ def fact_of(error: BaseException) -> DatabaseError | None:
         condition = DatabaseError.ANSWERED
     elif is_of(error, POSTGRES_DRIVERS, "DataError"):
         condition = DatabaseError.BAD_VALUE
-    elif is_outage(error):
+    elif _is_of_connection(error):
         condition = DatabaseError.CONNECTION
     else:
         return None
@@ -76,6 +52,30 @@ def fact_of(error: BaseException) -> DatabaseError | None:
     message = getattr(getattr(error, "diag", None), "message_primary", None) or getattr(error, "message", error)
     fact.routine, fact.message = str(routine(error) or ""), shortened(str(message))
     return fact
+
+
+def _is_of_connection(error: BaseException) -> bool:
+    """Whether an error without a code means that the connection is lost or refused, or that its pool has none."""
+    if is_of(error, POSTGRES_DRIVERS):
+        if "number of parameters must be" in str(error):  # libpq refuses the statement, and the connection is sound.
+            return False
+        # The errors of psycopg_pool are of the first class too. psycopg2 has the last one for a closed connection.
+        is_closed = is_of(error, POSTGRES_DRIVERS, "InterfaceError") and "connection" in str(error)
+        return is_closed or is_of(error, POSTGRES_DRIVERS, "OperationalError", "PoolError")
+    is_of_pool = is_of(error, ("sqlalchemy",), "TimeoutError", "DisconnectionError")
+    return is_of_pool or is_of(error, MYSQL_DRIVERS, "InterfaceError", "PoolError")
+
+
+def withhold(fact: DatabaseError) -> None:
+    """Removes the text that may quote an encrypted message (S24), except for the name of a check of the script."""
+    found = re.search("handfast_[a-z_]+", fact.message)
+    fact.message, fact.withheld = found[0] if found else "", True
+
+
+def is_answered(error: BaseException) -> bool:
+    """Whether the database has sent this error. MySQL's client libraries have numbers of their own."""
+    fact = fact_of(error)
+    return bool(fact and fact.condition == fact.ANSWERED) and (mysql_number(error) or 0) // 1000 not in (2, 5)
 
 
 def database_of(error: BaseException) -> str:
@@ -103,71 +103,14 @@ def without_undone(errors: list[BaseException]) -> list[BaseException]:
 
 
 def is_outage(error: BaseException) -> bool:
-    """Whether the error indicates a server or database outage, unrelated to the current message."""
+    """Whether the error is one of Handfast's that no message has caused. The server judges those of databases."""
     if isinstance(error, Refused):
         return error.is_retryable or error.may_have_happened
     if isinstance(error, JoinError):
         return not error._is_misuse
-    if isinstance(error, (RequestError, Unknown, UnsafeSqliteWarning)):
+    if isinstance(error, (RequestError, Unknown)):
         return True
-    if isinstance(error, HandfastError):
-        return error.is_retryable and not isinstance(error, NoMessage)
-    if is_of(error, POSTGRES_DRIVERS):
-        return _is_postgres_outage(error)
-    if is_of(error, MYSQL_DRIVERS):
-        number = mysql_number(error)
-        if number is None:
-            return is_of(error, MYSQL_DRIVERS, "InterfaceError", "PoolError")
-        return number in {*recipe("mysql").numbers("blame", "connection", "world"), *MYSQL_LOGIN, *MYSQL_CLIENT}
-    if is_of(error, ("sqlite3",)):
-        return sqlite_code(error) in recipe("sqlite").numbers("blame", "world")
-    is_of_pool = is_of(error, ("sqlalchemy",), "TimeoutError", "DisconnectionError")
-    return is_of_pool or odbc_state(error).startswith(ODBC_OUTAGE)
-
-
-def _is_postgres_outage(error: BaseException) -> bool:
-    code, postgres = sqlstate(error), recipe("postgres")
-    if not code:
-        if "number of parameters must be" in str(error):  # libpq refuses the statement, and the connection is sound.
-            return False
-        # The errors of psycopg_pool are of the first class too. psycopg2 has the last one for a closed connection.
-        is_closed = is_of(error, POSTGRES_DRIVERS, "InterfaceError") and "connection" in str(error)
-        return is_closed or is_of(error, POSTGRES_DRIVERS, "OperationalError", "PoolError")
-    if refuses_all(error):
-        return True
-    others = (*POSTGRES_MISUSE, *postgres.codes("blame", "unlisted"))
-    return code.startswith(postgres.codes("blame", "world")) and not code.startswith(others)
-
-
-def is_timeout(error: BaseException) -> bool:
-    """Whether a wait for a database has timed out. A lock causes that, but so can one message every time."""
-    is_cut = sqlstate(error) in POSTGRES_TIMEOUTS or mysql_number(error) in recipe("mysql").numbers("blame", "cut")
-    return is_cut or odbc_state(error).startswith(ODBC_TIMEOUT)
-
-
-def is_unavailable(error: BaseException) -> bool:
-    """For a statement of Handfast's own, at which even an error without a driver's class comes from the driver."""
-    return is_outage(error) or is_timeout(error) or isinstance(error, OSError)
-
-
-def is_abort(error: BaseException) -> bool:
-    """Whether the error shows that the database ended an open transaction, by a deadlock or with its connection.
-
-    The drivers that are listed here do not tell a lost connection from one that the program has closed afterwards.
-    """
-    if is_of(error, ("psycopg2",), "OperationalError"):
-        return sqlstate(error)[:3] in ("", "57P")
-    # mysqlclient has the last number also for a connection that was closed before.
-    numbers = (MYSQL_DEADLOCK, MYSQL_LOST, *([MYSQL_GONE_AWAY] if is_of(error, ("pymysql",)) else []))
-    return mysql_number(error) in numbers
-
-
-def lacks_privilege(error: BaseException) -> bool:
-    return sqlstate(error) == POSTGRES_NO_PRIVILEGE or mysql_number(error) in MYSQL_NO_PRIVILEGE
-
-
-def is_session_limit(error: BaseException) -> bool:
-    return sqlstate(error) in POSTGRES_SESSION_LIMITS or mysql_number(error) in MYSQL_SESSION_LIMITS
+    return isinstance(error, HandfastError) and error.is_retryable and not isinstance(error, NoMessage)
 
 
 def is_of(value: object, packages: Sequence[str], *names: str) -> bool:
@@ -199,21 +142,11 @@ def error_number(error: BaseException) -> str:
     return str(number) if isinstance(number, int) else ""
 
 
-def has_entry(entries: Sequence[str], codes: Sequence[str], text: str) -> bool:
-    """An entry is a code, optionally followed by a space and a part of the error's text."""
-    return any(code in codes and part in text for code, _, part in (entry.partition(" ") for entry in entries))
-
-
 def odbc_state(error: BaseException) -> str:
     """The SQLSTATE of a PEP 249 error that has it before its text, as those of ODBC have."""
     state = error.args[0] if len(error.args) == 2 else None
     is_state = isinstance(state, str) and re.fullmatch("[0-9A-Z]{5}", state)
     return str(state) if is_state and any(kind.__name__ == "Error" for kind in type(error).__mro__) else ""
-
-
-def refuses_all(error: BaseException) -> bool:
-    """Whether PostgreSQL raised the error in a routine that fails for every message."""
-    return routine(error) in recipe("postgres").codes("blame", "refuses_all")
 
 
 def routine(error: BaseException) -> object:
@@ -224,11 +157,6 @@ def mysql_number(error: BaseException) -> int | None:
     """The number of an error of MariaDB or MySQL; `None` if the driver gave it none."""
     number = error.args[0] if error.args and is_of(error, MYSQL_DRIVERS) else None
     return number if isinstance(number, int) and number > 0 else None
-
-
-def is_of_mysql_client(number: int) -> bool:
-    """Whether the client library raised the error, such as one of TLS. It does not tell what the server has done."""
-    return number // 1000 in (2, 5)
 
 
 def sqlite_code(error: BaseException) -> int | None:

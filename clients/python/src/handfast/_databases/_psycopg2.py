@@ -1,119 +1,78 @@
-"""Runs a PostgreSQL branch on a psycopg2 connection.
-
-psycopg2 does not tell which statement of a query has failed, so each step is a query of its own. Its `rollback()` does
-nothing unless it has sent the BEGIN itself, so autocommit is off while the connection is joined.
-"""
+"""A connection of psycopg2. Its `rollback()` does nothing unless it has sent the BEGIN itself."""
 
 import contextlib
+from collections.abc import Sequence
 
 import psycopg2
 from psycopg2 import extensions
 
-from ..errors import JoinError
-from ._branch import Joining
-from ._postgres import Error, PostgresBranch, Run, Step, as_text
-
-LEVELS: dict[int | None, str] = {
-    extensions.ISOLATION_LEVEL_READ_UNCOMMITTED: "READ UNCOMMITTED",
-    extensions.ISOLATION_LEVEL_READ_COMMITTED: "READ COMMITTED",
-    extensions.ISOLATION_LEVEL_REPEATABLE_READ: "REPEATABLE READ",
-    extensions.ISOLATION_LEVEL_SERIALIZABLE: "SERIALIZABLE",
-}
+from .._wire import Script
+from ._driver import Driver
 
 # The value of `connection.closed` after `close()`. A lost connection has 2.
 CLOSED = 1
 
 
-class Psycopg2Branch(PostgresBranch):
+class Psycopg2(Driver):
+    connection: extensions.connection
     tracks_transaction = True
+    # The program's `autocommit` and `readonly`, while `enter` has replaced them.
+    _modes: tuple[bool, bool | None] | None = None
+    _is_closed_here = False
 
-    def __init__(self, joining: Joining, connection: extensions.connection) -> None:
-        super().__init__(joining, connection)
-        self._connection = connection
-        self._had_autocommit = False
-        self._is_closed_here = False
+    def misuse(self) -> str:
+        return "is asynchronous; use psycopg 3 or asyncpg for that" if self.connection.async_ else ""
 
-    async def check(self) -> bool:
-        if self._connection.closed:
-            raise self.joining.connection_is_closed()
-        if self._connection.async_:
-            raise JoinError._misuse(
-                f"the connection given for {self.name} is asynchronous; use psycopg 3 or asyncpg for that"
-            )
+    async def is_in_transaction(self, script: Script, within: float) -> bool:
         return not self._is_idle()
 
-    def is_closed_by_program(self) -> bool:
-        return self._connection.closed == CLOSED and not self._is_closed_here
-
     def _is_idle(self) -> bool:
-        connection = self._connection
-        return not connection.closed and connection.get_transaction_status() == extensions.TRANSACTION_STATUS_IDLE
+        return self.connection.get_transaction_status() == extensions.TRANSACTION_STATUS_IDLE
 
-    def _isolation_level(self) -> str | None:
-        return LEVELS.get(self._connection.isolation_level)
+    async def enter(self, begin: Sequence[str], within: float) -> Sequence[str]:
+        """Only the joined transaction can write, and none that psycopg2 begins after its end."""
+        modes = self.connection.autocommit, self.connection.readonly
+        await self.io.call(lambda: setattr(self.connection, "autocommit", False))
+        self._modes, self.connection.readonly = modes, True
+        return [] if modes[1] else ["SET TRANSACTION READ WRITE"]
 
-    async def _enter(self) -> Error | None:
-        def enter() -> Error | None:
-            try:
-                if self._connection.autocommit:
-                    self._had_autocommit, self._connection.autocommit = True, False
-            except psycopg2.Error as error:
-                return Error(str(error).strip())
-            return None
+    def unguard(self) -> None:
+        # psycopg2 refuses inside a transaction, so `leave` comes back here.
+        if self._modes and self.connection.status == extensions.STATUS_READY and not self.connection.closed:
+            self.connection.readonly = self._modes[1]
 
-        return await self.io.call(enter)
-
-    def _take_over(self, previous: Psycopg2Branch) -> None:
-        super()._take_over(previous)
-        self._had_autocommit = previous._had_autocommit
-
-    async def _leave(self) -> None:
+    async def leave(self, within: float) -> None:
         def leave() -> None:
-            try:
-                self._connection.rollback()
-                if not self._is_idle():  # The adopted transaction was begun by a statement, under autocommit.
-                    extensions.cursor(self._connection).execute("ROLLBACK")
-                if self._had_autocommit:
-                    self._connection.autocommit = True
-            except psycopg2.Error:
-                self.close()
+            self.connection.rollback()
+            if not self._is_idle():  # The adopted transaction was begun by a statement, under autocommit.
+                extensions.cursor(self.connection).execute("ROLLBACK")
+            if modes:
+                self.connection.readonly, self.connection.autocommit = modes[1], modes[0]
 
+        modes, self._modes = self._modes, None
         await self.io.call(leave)
+
+    def has_autocommitted(self) -> bool:
+        return self.connection.status == extensions.STATUS_BEGIN and self._is_idle()
+
+    def is_closed(self) -> bool:
+        return bool(self.connection.closed)
+
+    def is_closed_by_program(self) -> bool:
+        return self.connection.closed == CLOSED and not self._is_closed_here
+
+    def fileno(self) -> int:
+        return self.connection.fileno()
 
     def close(self) -> None:
         self._is_closed_here = True
         with contextlib.suppress(psycopg2.Error):
-            self._connection.close()
+            self.connection.close()
 
-    def fileno(self) -> int:
-        return self._connection.fileno()
-
-    def cancel_statement(self) -> None:
-        if self._connection.get_transaction_status() == extensions.TRANSACTION_STATUS_ACTIVE:
-            self._connection.cancel()
-
-    async def _run(self, *steps: Step) -> Run:
+    async def run(self, statements: Sequence[str], within: float) -> None:
         try:
-            return await self.io.call(lambda: self._run_now(steps))
-        except BaseException:
-            self.close()
-            raise
-
-    def _run_now(self, steps: tuple[Step, ...]) -> Run:
-        run = Run([], [], None)
-        try:
-            cursor = extensions.cursor(self._connection)
-            for step in steps:
-                cursor.execute("; ".join(step))
-                run.rows.append(cursor.rowcount)
-                if cursor.description:
-                    run.row[:] = map(as_text, cursor.fetchone() or ())
-        except psycopg2.Error as error:
-            if not error.pgcode:
+            await self.io.call(lambda: extensions.cursor(self.connection).execute("; ".join(statements)))
+        except BaseException as error:
+            if not getattr(error, "pgcode", None):
                 self.close()
-                return run._replace(error=Error(str(error).strip()))
-            said = error.diag
-            fields = (said.severity_nonlocalized, error.pgcode, said.message_primary, said.message_detail)
-            texts = (field or "" for field in (*fields, said.table_name, said.schema_name))
-            return run._replace(error=Error.of_server(*texts))
-        return run
+            raise

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from .._clock import monotonic
 from .._databases._branch import COMMIT_WITHIN, Branch, Joining
-from .._databases._facts import is_of
+from .._databases._facts import is_answered, is_of
 from ..errors import JoinError, RolledBack
 
 if TYPE_CHECKING:
@@ -24,7 +24,11 @@ if TYPE_CHECKING:
 SQLALCHEMY = ("Session", "AsyncSession", "Connection", "AsyncConnection", "scoped_session", "async_scoped_session")
 DJANGO = ("ConnectionProxy", "BaseDatabaseWrapper")
 
+ONLY_ADAPTER_COMMITS = "a handler cannot commit inside within; leave that to its adapter, and flush to write"
+
 PREPARED = "SELECT 1 FROM pg_catalog.pg_prepared_xacts WHERE gid = {}"
+# Most users of MySQL may not list prepared transactions. This fails while one holds its marker row (P50).
+LOCK_MARKER = "SELECT 1 FROM {}.handfast_outcome WHERE gtrid = X'{{gtrid}}' FOR SHARE NOWAIT"
 
 
 class MarkedForRollback(RolledBack):
@@ -35,6 +39,12 @@ class Orm(ABC):
     async def join(self, joining: Joining) -> Branch:
         """Begins the branch on the ORM's connection. An ORM inside `within` has none."""
         raise NotImplementedError
+
+    def guard(self) -> None:  # noqa: B027
+        """Refuses a commit until `unguard`, while a worker's handler runs inside `within`."""
+
+    def unguard(self) -> None:  # noqa: B027
+        """The handler has returned, and its adapter may commit."""
 
     def note_call(self) -> None:  # noqa: B027
         """The program is about to receive, send or join."""
@@ -92,6 +102,7 @@ def following_orm(execute: object, work: Work) -> Iterator[None]:
     if is_of(cursor, ["django"], "CursorWrapper") and cursor.db.in_atomic_block:
         from ._django import Within
 
+        work.within.execute_after_failure = cursor.cursor.execute
         yield
         work.state.orms.append(Within(cursor.db, work))
     elif "sqlalchemy.orm" in sys.modules and not sys.modules["sqlalchemy"].__version__.startswith("1."):
@@ -99,16 +110,27 @@ def following_orm(execute: object, work: Work) -> Iterator[None]:
 
         with noting_connections() as used:
             yield
-        work.state.orms += map(Sessions, used[-1:])
+        if used:
+            work.state.orms.append(sessions := Sessions(used[-1]))
+            work.within.execute_after_failure = sessions.execute
     else:
         yield
 
 
 async def wait_for_rows(branch: Branch, is_prepared: Callable[[str], Awaitable[bool]]) -> None:
     """Waits until the coordinator has committed a prepared branch, because an ORM reads its rows again at once."""
-    until, pause = monotonic() + COMMIT_WITHIN, 0.001
-    while monotonic() < until and await (
-        is_prepared(branch.prepared_as) if branch.prepared_as else branch.is_marker_row_locked()
-    ):
-        await branch.io.sleep(pause)
+    joining, until, pause = branch.joining, monotonic() + COMMIT_WITHIN, 0.001
+    while not branch.is_last and monotonic() < until:
+        is_mysql = joining.resource.kind.startswith("mysql")
+        if not await (_is_locked(branch) if is_mysql else is_prepared(f"handfast:{joining.state.id}:{branch.name}")):
+            return
+        await joining.io.sleep(pause)
         pause = min(2 * pause, 0.1)
+
+
+async def _is_locked(branch: Branch) -> bool:
+    try:
+        await branch.execute([LOCK_MARKER.format(branch.joining.resource.schema), "ROLLBACK"])
+    except Exception as error:
+        return is_answered(error)
+    return False

@@ -12,7 +12,8 @@ from sqlalchemy import Connection, Engine, event
 from sqlalchemy.orm.session import _sessions
 from sqlalchemy.util import greenlet_spawn
 
-from ._orm import Orm
+from ..errors import EndedByProgram
+from ._orm import ONLY_ADAPTER_COMMITS, Orm
 
 _used: ContextVar[list[Connection] | None] = ContextVar("used", default=None)
 
@@ -44,14 +45,39 @@ def flush_sessions(connection: Connection) -> None:
             session.flush()
 
 
+def _retire(connection: Connection) -> None:
+    """The session may return the connection to its pool now, where MySQL would keep the limits of the script."""
+    if connection.dialect.name in ("mysql", "mariadb") and not connection.invalidated:
+        connection.connection.invalidate(soft=True)
+
+
+def _refuse_commit(connection: Connection) -> None:
+    _retire(connection)
+    connection.connection.rollback()  # After the exception, SQLAlchemy no longer rolls the driver back.
+    raise EndedByProgram(ONLY_ADAPTER_COMMITS)
+
+
 class Sessions(Orm):
     """The sessions on the connection of `within`."""
 
     def __init__(self, connection: Connection) -> None:
         self._connection = connection
 
+    def guard(self) -> None:
+        event.listen(self._connection, "commit", _refuse_commit)
+        event.listen(self._connection, "rollback", _retire)
+
+    def unguard(self) -> None:
+        event.remove(self._connection, "commit", _refuse_commit)
+        event.remove(self._connection, "rollback", _retire)
+
     async def flush(self) -> None:
         if self._connection.dialect.is_async:
             await greenlet_spawn(flush_sessions, self._connection)
         else:
             flush_sessions(self._connection)
+
+    def execute(self, sql: str) -> object:
+        """Works also after a failed flush, when the session refuses statements."""
+        run = self._connection.exec_driver_sql
+        return greenlet_spawn(run, sql) if self._connection.dialect.is_async else run(sql)

@@ -21,8 +21,7 @@ from typing import Any
 from .. import _wire as wire
 from .._commit._ending import ASKED_FOR
 from .._connection._session import Server, Session
-from .._databases._branch import ODBC
-from .._databases._facts import causes, is_of, is_unavailable
+from .._databases._facts import causes, is_answered, is_of
 from .._io import Io
 from ..errors import EndedByProgram, JoinError, Refused, RequestError
 from ._following import Execute, run_sql
@@ -59,7 +58,7 @@ NO_BEGIN = "WITH handfast AS (SELECT 1) "
 # MySQL's error for a SAVEPOINT in a prepared statement.
 MYSQL_UNPREPARABLE = 1295
 
-POSTGRES, MYSQL, SQLITE = "postgres-marker", "mysql-marker", "sqlite-marker"
+POSTGRES, MYSQL, SQLITE, ODBC = "postgres-marker", "mysql-marker", "sqlite-marker", "odbc-marker"
 
 # The token of each running call of this process, by its slot. `setdefault` is atomic, so threads need no lock.
 _slots: dict[int, str] = {}
@@ -187,7 +186,7 @@ class Anchor:
         try:
             await self._execute(self._fill(f"RELEASE {SAVEPOINT}"))
         except Exception as error:
-            if any(map(is_unavailable, causes(error, self._outer))):
+            if not any(map(is_answered, causes(error, self._outer))):
                 raise
             self.is_overtaken = True
 

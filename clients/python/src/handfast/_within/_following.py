@@ -12,7 +12,7 @@ from typing import NamedTuple
 from .. import _wire as wire
 from .._commit._blame import HIDDEN, blame, blame_for_request
 from .._commit._ending import ANSWERED_WITHIN, ASKED_FOR, COMMITTED, DatabaseOpen, Ending, known
-from .._databases._facts import causes, is_outage, is_session_limit, is_unavailable, sqlstate
+from .._databases._facts import causes, sqlstate
 from .._io import Blocking, Io, clean_up
 from ..errors import COMMIT_UNDER_WAY, EndedByProgram, NotCommitted, Outcome, Refused, RequestError, RolledBack
 
@@ -142,33 +142,43 @@ class Following(Ending):
             found = causes(error, self._state.outer)
             # A timeout says nothing about the marker row, which the server has just found open.
             if any(isinstance(cause, TimeoutError) for cause in found):
-                raise self._fail_at_end(error) from error
+                raise await self._fail_at_end(error) from error
             if is_odbc:
                 # Nor does a deadlock, after which the probe would work.
-                if not needs_closing or any(map(is_unavailable, found)):
-                    raise self._fail_at_end(error) from error
+                if not needs_closing or (await self._state.classify(self._describe(error))).retryable:
+                    raise await self._fail_at_end(error) from error
                 # The probe would fail at a database that aborts its transaction at an error.
                 if any(sqlstate(cause).startswith(CONSTRAINT_VIOLATED) for cause in found):
                     raise self.reject_at_end() from error
             raise await self._marker_is_gone(execute, probe, error) from error
         self._is_prepared = True
 
+    async def lift_guards(self, execute: Execute, sql: list[str]) -> None:
+        """Runs the script's `commit` after the closing SQL of a worker."""
+        try:
+            await run_sql(self._server.io, execute, sql)
+        except Exception as error:
+            self._is_prepared = False
+            raise await self._fail_at_end(error) from error
+
     async def _marker_is_gone(self, execute: Execute, probe: str, cause: Exception | None = None) -> RolledBack:
         """If the connection still works, the statements since the rollback may have committed one by one."""
         try:
             await run_sql(self._server.io, execute, [probe])
         except Exception as error:
-            return self._fail_at_end(error, cause)
+            return await self._fail_at_end(error, cause)
         return self.reject_at_end()
 
-    def _fail_at_end(self, error: Exception, cause: Exception | None = None) -> RolledBack:
-        found = causes(error, self._state.outer)
-        is_down = any(map(is_outage, found))
+    def _describe(self, error: Exception) -> list[wire.DatabaseError]:
+        return self._state.describe(error, wire.DatabaseError.COMMIT, self._joins.within or "")
+
+    async def _fail_at_end(self, error: Exception, cause: Exception | None = None) -> RolledBack:
         text, detail = "the database's transaction has failed", str(cause or error) or type(cause or error).__name__
-        said = f"{text}: {HIDDEN if self._state.held.has_ciphertext else detail}"
-        is_excused = is_down and not any(map(is_session_limit, found))
-        self._postponed = Postponed(blame(said, wire.Blame.OUTAGE if is_excused else wire.Blame.UNKNOWN))
-        return RolledBack(f"rolled back: {text}: {detail}", self._id, is_retryable=is_down)
+        told = blame(f"{text}: {HIDDEN if self._state.held.has_ciphertext else detail}", wire.Blame.UNKNOWN)
+        told.causes = self._describe(error)
+        self._postponed = Postponed(told)
+        verdict = await self._state.classify(told.causes)
+        return RolledBack(f"rolled back: {text}: {detail}", self._id, is_retryable=verdict.retryable)
 
     def reject_at_end(self) -> RolledBack:
         ended = self._ended_by_program("rolled back inside within, or did not run its SQL")

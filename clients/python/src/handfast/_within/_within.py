@@ -2,15 +2,14 @@
 
 import asyncio
 import contextlib
-from collections.abc import Iterator
+from collections.abc import AsyncIterator, Iterator
 
 from .. import _wire as wire
 from .._commit._joins import Joins
 from .._commit._state import Phase, State, ended_early
-from .._databases._branch import ODBC
-from .._databases._facts import causes, is_outage, is_unavailable, lacks_privilege
+from .._databases._facts import causes, is_outage
 from ..errors import EndedByProgram, JoinError, Refused, RolledBack
-from ._anchors import MYSQL, Anchor
+from ._anchors import MYSQL, ODBC, Anchor
 from ._following import Execute, Following, run_sql
 
 # MariaDB and MySQL refuse this in a transaction, which stays intact. Outside of one it changes nothing for a writer.
@@ -26,6 +25,11 @@ class Within:
         """The first exception of the block. It gives the blame, because a framework may catch it or retry."""
         self.following: Following | None = None
         """The ending that has begun when the transaction has left the block."""
+        self.is_guarded = False
+        """A worker's adapter owns the database's transaction, so the script may limit it and end its session."""
+        self.execute_after_failure: Execute | None = None
+        """It bypasses an ORM that would refuse statements until its rollback."""
+        self._script = wire.Script()
         self._state = state
         self._joins = joins
 
@@ -52,7 +56,7 @@ class Within:
         """Enlists the database and runs the opening SQL, outside of a turn because the hooks of an ORM may send."""
         state, io = self._state, self._state.server.io
         if anchor:
-            with self._opening(name):
+            async with self._opening(name):
                 await anchor.set(io, execute, state.outer)
         try:
             sql = await self._enlist(name, anchor)
@@ -61,7 +65,8 @@ class Within:
                 await anchor.unset()
             raise
         try:
-            with self._opening(name):
+            await self._run_each(execute, self._script.settings)
+            async with self._opening(name):
                 await (anchor.open(sql) if anchor else run_sql(io, execute, sql))
         except JoinError:
             if not (anchor and anchor.is_overtaken):
@@ -83,29 +88,53 @@ class Within:
             joins.within = name
             try:
                 values = await anchor.values_for(session) if anchor else None
-                resource, self.enlisted = await joins.enlist(name, wire.Enlist.WITHIN, values)
+                limit_ms = max(1, int(state.seconds_left() * 1000)) if self.is_guarded else 0
+                resource, self.enlisted = await joins.enlist(name, wire.Enlist.WITHIN, values, limit_ms)
             except Refused as error:
                 joins.refusal = error
                 raise
             self.kind, joins.is_database_open = resource.kind, True
+            self._script = self.enlisted.script or self._script
             if anchor:
                 anchor.note_enlisted(resource)
             return self.enlisted.sql
 
-    @contextlib.contextmanager
-    def _opening(self, name: str) -> Iterator[None]:
+    async def _run_each(self, execute: Execute, statements: list[str]) -> list[Exception]:
+        """Goes on after errors, and returns them."""
+        errors = []
+        for statement in statements:
+            try:
+                await run_sql(self._state.server.io, execute, [statement])
+            except Exception as error:
+                errors.append(error)
+        return errors
+
+    async def undo(self, execute: Execute, *, is_in_use: bool) -> None:
+        """Follows a failure in a worker, ahead of the adapter's rollback. `is_in_use`: the handler may still write."""
+        script, self._script, execute = self._script, wire.Script(), self.execute_after_failure or execute
+        for error in [] if is_in_use else await self._run_each(execute, script.undo):
+            self._state.undo_errors += self._state.describe(
+                error, wire.DatabaseError.ROLL_BACK, self._joins.within or ""
+            )
+        if is_in_use or await self._run_each(execute, script.roll_back):
+            await self._run_each(execute, script.abort)
+
+    @contextlib.asynccontextmanager
+    async def _opening(self, name: str) -> AsyncIterator[None]:
         """Turns a failure of the opening SQL into a `JoinError`."""
         try:
             yield
         except JoinError:
             raise
         except Exception as error:
-            found = causes(error, self._state.outer)
-            is_down = any(map(is_unavailable, found))
-            remedy = "" if is_down else "; execute must run it in an open transaction at the registered database"
-            if any(map(lacks_privilege, found)):
-                remedy = "; grant the connection's role INSERT on handfast_outcome and SELECT on handfast_resource"
-            raise JoinError(f"within could not run its SQL at {name}: {error}{remedy}", is_retryable=is_down) from error
+            verdict = await self._state.classify(self._state.describe(error, wire.DatabaseError.OPEN, name))
+            remedy = (
+                "" if verdict.retryable else "execute must run it in an open transaction at the registered database"
+            )
+            text = "; ".join(
+                filter(None, [f"within could not run its SQL at {name}: {error}", verdict.advice or remedy])
+            )
+            raise JoinError(text, is_retryable=verdict.retryable) from error
 
     def fail(self, error: BaseException) -> None:
         state = self._state
@@ -139,10 +168,11 @@ class Within:
         if anchor:
             execute, sql, probe = anchor.run, sql and anchor.closing(sql), anchor.probe(probe)
         closing = ending.close_database(execute, sql, probe, is_odbc=self.kind == ODBC, needs_closing=needs_closing)
-        if failure is None:
-            return await closing
-        await ending.reject_if_gone(closing)
-        raise failure
+        if failure:
+            await ending.reject_if_gone(closing)
+            raise failure
+        await closing
+        await ending.lift_guards(execute, self._script.commit)
 
     async def check(self, execute: Execute, error: Exception) -> None:
         """Looks at an exception of the block, before the framework rolls back.

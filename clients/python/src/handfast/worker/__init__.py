@@ -24,9 +24,8 @@ from .._connection._target import Target
 from .._databases._branch import Isolation
 from .._io import Blocking
 from ..errors import HandfastError, RetryAfter
-from ._adapter import Adapter
 from ._consumer import POLL, WAIT, WAIT_UNTIL_EMPTY, Shared
-from ._handler import Cancelled, Handler, Reject
+from ._handler import Adapter, Cancelled, Handler, Reject
 from ._hook import Hook, check_hook
 from ._loop import run_in_new_loop
 from ._runs import Runs

@@ -67,16 +67,11 @@ class Chain:
         with contextlib.suppress(RequestError):  # The current transaction meets the lost connection too.
             self._refill = await session.start(ask)
 
-    async def has_follower(self) -> bool:
-        """Whether a follower is at hand. It does not wait for the server."""
-        if self._refill and self._refill.reply:
-            await self._collect()
-        return bool(self._followers) and not is_stale(monotonic() - self._followers[0].asked_at)
-
     async def next(self) -> Follower | None:
         """Takes the follower that is to start now. If there is none, the chain ends."""
         await self._collect()
-        if self.session and self.session.is_open and await self.has_follower():
+        has_follower = self._followers and not is_stale(monotonic() - self._followers[0].asked_at)
+        if self.session and self.session.is_open and has_follower:
             self._predecessor = self._current
             return self._followers.popleft()
         await self.end()

@@ -19,10 +19,9 @@ from .._clock import monotonic
 from .._commit._blame import asked_retry, unwrapped
 from .._commit._ending import ask_outcome
 from .._connection._session import Server, Session
-from .._databases._branch import OwnConnection
 from .._databases._facts import causes, is_of
 from .._io import run
-from .._wire import Refusal, Resource
+from .._wire import Enlisted, Refusal
 from .._work import handled
 from ..errors import HandfastError, JoinError, NoMessage, Refused
 from ..messages import Received
@@ -90,10 +89,9 @@ class Consumer(ABC):
         self._server = server
         self._shared = shared
         self._connections: dict[str, Any] = {}
-        self._own: dict[str, OwnConnection] = {}
-        self._resources: dict[str, Resource] = {}
+        self._resources: dict[str, Enlisted] = {}
         self._chain = Chain(handler, shared.bytes_ahead)
-        self._new_joins = functools.partial(HandlerJoins, self._chain, self._resources, self._own)
+        self._new_joins = functools.partial(HandlerJoins, self._chain, self._resources)
         self._sizer = shared.sizers.get(handler)
         # The first message of the last transaction that has failed without a count.
         self._failed: str | None = None
@@ -179,7 +177,7 @@ class Consumer(ABC):
 
     async def _react(self, last: Action, error: Exception | None) -> Action:
         """Follows the policy after a transaction. `error` is its failure, if that has counted against no message."""
-        is_delayed = self.work and self.work.ended and self.work.ended.is_delayed
+        is_delayed = self.work and self.work.ended and self.work.ended.verdict.delayed
         ended: Ended = "done" if error is None else "delayed" if is_delayed else "outage"
         first = self.messages[0].id if error and self.messages else None
         is_other, self._failed = first not in (None, self._failed), first
@@ -247,10 +245,13 @@ class Consumer(ABC):
                 return None
             if self._shared.raises:
                 raise
-            # The application or an outage may have left a connection in any state.
+            # A thread of the handler may still use a connection, and an outage may have left it in any state.
             await self._disconnect()
             if self.messages and work.outcome and work.outcome.state == "committed":
                 log.exception("%s failed after its commit", self.subject)
+                return None
+            if work.ended and work.ended.verdict.conflict and not work.is_counted:
+                log.info("%s is repeated after a conflict: %s", self.subject, error)
                 return None
             if not self.messages or not work.is_counted:
                 return error
@@ -305,8 +306,6 @@ class Consumer(ABC):
         handler, began = self.handler, monotonic()
         if follower := await self._chain.next():
             return await work.start(handler.queue, follower)
-        for own in self._own.values():
-            await own.roll_back_unused()
         wait, messages = self._wait, []
         count = self._sizer.size.next if self._sizer else handler.batch or 1
         with contextlib.suppress(NoMessage):
@@ -344,7 +343,7 @@ class Consumer(ABC):
             await self._join(tx)
             if handler.within:
                 [(name, adapter)] = handler.within.items()
-                await AdapterCall(name, functools.partial(self._call, work, tx)).run(adapter, tx, self._result)
+                await AdapterCall(work, name, functools.partial(self._call, work, tx)).run(adapter, tx, self._result)
                 work.trusts_adapter = self._reports.may_go_ahead
             else:
                 await self._call(work, tx, *map(self._connections.get, handler.join))
@@ -472,13 +471,11 @@ class Consumer(ABC):
             if name not in self._connections:
                 self.deadline = monotonic() + self.handler.timeout + GRACE
                 self._connections[name] = await self._result(connect())
-                self._own[name] = OwnConnection(self._chain.has_follower)
                 self.deadline = float("inf")
 
     async def _disconnect(self, is_meant: Callable[[Any], bool] = lambda _: True) -> None:
         for name in [name for name, connection in self._connections.items() if is_meant(connection)]:
             connection = self._connections.pop(name)
-            del self._own[name]
             try:
                 pool = getattr(connection, "_pool", None) or getattr(self.handler.join[name], "__self__", None)
                 if getattr(pool, "close_returns", False):
@@ -515,7 +512,7 @@ class ThreadConsumer(Consumer):
             with Transaction(work) as tx:
                 await self._process(work, tx)
         except Exception as error:
-            _peewee.close_after_outage(error)
+            _peewee.close_after_outage(error, is_counted=work.is_counted)
             raise
         finally:
             _django.close_broken_and_pooled()

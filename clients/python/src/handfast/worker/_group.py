@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from .. import _wire as wire
 from .._bodies import ids
 from .._clock import monotonic
+from .._commit._blame import blame_for
 from .._connection._session import Session
-from .._databases._facts import causes, is_abort, is_of, is_outage
-from .._databases._postgres import PostgresBranch
+from .._databases._facts import is_of
 from .._orms._orm import DJANGO, Orm
 from .._sends import Outgoing
 from .._within._anchors import POSTGRES, Anchor
@@ -29,7 +29,7 @@ from ._sqlalchemy import SharedTransaction, is_of_sqlalchemy
 from ._work import HandlerWork
 
 if TYPE_CHECKING:
-    from .._databases._branch import Connection
+    from .._databases._driver import Connection
 
 log = logging.getLogger("handfast.worker")
 
@@ -166,7 +166,7 @@ class GroupWork(HandlerWork):
             self._refuse("join() with other arguments")
         await super().join(name, connection, isolation)
         self._joined[name] = alias, isolation
-        if isinstance(branch := self.joins.branches[name], PostgresBranch):
+        if (branch := self.joins.branches[name]).joining.resource.kind.startswith("postgres"):
             self._unlimited.append(branch.execute)
         return None
 
@@ -183,8 +183,10 @@ class GroupWork(HandlerWork):
         A deadlock or a failed flush also ends it and leaves the connection usable, but is no reason to reject.
         """
         await super().check_within(execute, error)
-        is_aborted = any(is_abort(each) or is_outage(each) for each in causes(error, self.state.outer))
-        if self._calls_begun < 2 or is_aborted or not all(each.is_open for each in self._sqlalchemy):
+        if self._calls_begun < 2 or not all(each.is_open for each in self._sqlalchemy):
+            return
+        told = blame_for(error, self.state, self.joins, self.within)
+        if told.kind == wire.Blame.OUTAGE or (await self.state.classify(told.causes)).retryable:
             return
         self.within.fail(error)
         try:

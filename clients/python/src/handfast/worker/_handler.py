@@ -9,11 +9,13 @@ from typing import Any
 from .._arguments import RECEIVE_MESSAGES_MAX, as_batch_size, as_count, as_seconds, as_selector, as_text
 from .._databases._branch import Isolation, as_level
 from .._names import as_queue
+from .._within._following import Execute
 from ..errors import HandfastError
-from ._adapter import Adapter
 from ._depth import PREFETCH_MAX
 
 CONCURRENCY_MAX = 1_000
+
+Adapter = Callable[[Callable[[Any, Execute], Any]], object]
 
 
 class Reject(Exception):

@@ -3,20 +3,17 @@
 from .. import _wire as wire
 from .._commit._joins import Joins
 from .._commit._state import State
-from .._databases._branch import Branch, Joining, OwnConnection
-from .._orms._orm import Orm
+from .._databases._branch import Branch, Joining
 from ..errors import JoinError
 from ._chain import Chain
 
 
 class HandlerJoins(Joins):
-    """`known`: last resources by name, which can join without a request. `own`: the consumer's connections."""
+    """`known`: the answers to earlier enlists by resource, with which a last resource can join without a request."""
 
-    def __init__(
-        self, chain: Chain, known: dict[str, wire.Resource], own: dict[str, OwnConnection], state: State
-    ) -> None:
+    def __init__(self, chain: Chain, known: dict[str, wire.Enlisted], state: State) -> None:
         super().__init__(state)
-        self._chain, self._known, self._own = chain, known, own
+        self._chain, self._known = chain, known
 
     @property
     def _may_cache(self) -> bool:
@@ -27,8 +24,8 @@ class HandlerJoins(Joins):
         known = self._known.get(name) if self._may_cache and self._session.has_joined else None
         if name != chain.resource:
             await chain.leave_current("joins a second database" if chain.resource else "")
-        if known:
-            joining = Joining(state.server.io, known, state.id or "", state.seconds_left(), state.waits_end())
+        if known and known.resource and known.script:
+            joining = Joining(state, known.resource, known.script)
         else:
             joining = await super()._joining(name)
         if joining.is_last:
@@ -38,12 +35,12 @@ class HandlerJoins(Joins):
         return joining
 
     async def _start(self, joining: Joining, connection: object) -> Branch:
-        joining.own = None if isinstance(connection, Orm) else self._own.get(joining.name)
         branch = await super()._start(joining, connection)
-        if joining.resource is self._known.get(joining.name):
+        if (known := self._known.get(joining.name)) and known.resource is joining.resource:
             self.cached = joining.resource
         elif self._may_cache and branch.is_last and not joining.has_early_marker:
-            self._known[joining.name], self._session.has_joined = joining.resource, True
+            self._known[joining.name] = wire.Enlisted(resource=joining.resource, script=joining.script)
+            self._session.has_joined = True
         return branch
 
     async def _ask(self, ask: wire.Enlist, until: float) -> wire.Enlisted:

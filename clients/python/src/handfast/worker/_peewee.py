@@ -4,13 +4,13 @@ import contextlib
 import traceback
 from typing import Any
 
-from .._databases._facts import causes, is_of, is_outage
+from .._databases._facts import causes, fact_of, is_of
 
 
-def close_after_outage(error: Exception) -> None:
+def close_after_outage(error: Exception, *, is_counted: bool) -> None:
     """Closes this thread's connection at each database that the error has passed, if that reconnects by itself."""
     found = causes(error, None)
-    for cause in found if any(map(is_outage, found)) else []:
+    for cause in found if not is_counted and any(map(fact_of, found)) else []:
         for frame, _ in traceback.walk_tb(cause.__traceback__):
             database: Any = frame.f_locals.get("self")
             if is_of(database, ["peewee"], "Database") and database.autoconnect:

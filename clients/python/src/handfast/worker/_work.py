@@ -15,8 +15,9 @@ from .._commit._joins import Joins
 from .._commit._state import State
 from .._connection._session import Server, Session
 from .._databases._branch import Branch
+from .._databases._driver import Driver
 from .._within._anchors import MYSQL, POSTGRES
-from .._work import Receive, Work
+from .._work import Receive, Work, handled
 from ..messages import Received
 from ._chain import Chain, Follower
 from ._depth import timeout_ahead
@@ -43,6 +44,8 @@ class HandlerWork(Work):
         """After a timeout, the server keeps the messages locked until this transaction's rollback."""
         self.trusts_adapter = False
         """The adapter has returned, and that may stand for its database's commit (P157)."""
+        self.adapter_driver: Driver | None = None
+        """The connection of the adapter while the handler runs, if it is known."""
         self.started_at = 0.0
         self.is_running = False
         """The worker has its messages, and their handler or adapter has not ended."""
@@ -67,6 +70,11 @@ class HandlerWork(Work):
         branches = [] if self.outcome else list(self.joins.branches.values())
         return [branch for branch in branches if not branch.is_ended and not branch.is_given_away()]
 
+    def has_running_calls(self) -> bool:
+        """Whether a task or an offloaded call of an `async` handler has outlived it, as after a failed `gather`."""
+        tasks = asyncio.all_tasks() - {asyncio.current_task()} if self.state.owner.loop else set()
+        return bool(self.offloaded) or any((task.get_context().get(handled) or [None])[0] is self for task in tasks)
+
     def interrupt(self, reason: str, kind: int = wire.Blame.NONE) -> None:
         """Tells the handler to end, and rules out a commit that has not begun. The first reason gives the blame."""
         if self._cancellation or not self.is_running:
@@ -74,6 +82,8 @@ class HandlerWork(Work):
         self._cancellation = wire.Blame(kind, reason)
         self.state.held.has_timed_out = kind != wire.Blame.NONE
         self.state.fail("the handler", Cancelled(reason, is_timeout=self.state.held.has_timed_out))
+        if self.state.held.has_timed_out and (driver := self.adapter_driver):
+            driver.cut_off()  # At MariaDB and MySQL, nothing else refuses a COMMIT of the handler.
         self.cancelled.set()
         if self.task:
             self.task.cancel()
@@ -95,6 +105,8 @@ class HandlerWork(Work):
             with contextlib.suppress(asyncio.CancelledError):
                 await asyncio.sleep(0)
             task.uncancel()
+        for branch in self.open_branches if has_failed and self.has_running_calls() else ():
+            branch.abort()  # After a rollback, their statements would commit by themselves.
         # The rollback would let another worker start the messages.
         while task and has_failed and self.is_held and self.offloaded:
             with contextlib.suppress(asyncio.CancelledError):
