@@ -19,6 +19,7 @@
     <module>rar</module>
     <module>spring</module>
     <module>junit</module>
+    <module>boot-parent</module>
     <module>boot-starter</module>
     <module>boot3-starter</module>
   </modules>

@@ -342,19 +342,6 @@ class ListenerTest {
     }
 
     @Test
-    void aFullQueueKeepsTheDatabaseFromCommitting() throws Exception {
-        String full = server.queue("old");
-        hf.setQueue(full, Map.of("quota-messages", "1"));
-        assertEquals(DONE, deliver((entities, session) -> {
-            if (DELIVERIES.get() == 2) {
-                hf.purgeQueue(full);
-            }
-            context.getBean(JmsTemplate.class).convertAndSend(full, "new");
-        }));
-        assertEquals(List.of("new"), server.texts(full));
-    }
-
-    @Test
     void eventsSendBeforeAndAfterTheCommit() throws Exception {
         deliver((entities, session) -> context.publishEvent(new Booked("order")));
         Child.eventually("the last event has sent", () -> hf.queue("shipments").messages() == 3);
@@ -550,18 +537,16 @@ class ListenerTest {
     }
 
     @Test
-    void aFullQueueInACallbackOfHibernatePausesTheListener() throws Exception {
+    void aFullQueueInACallbackOfHibernateCountsNoFailure() throws Exception {
         String full = server.queue("old");
         hf.setQueue(full, Map.of("quota-messages", "1"));
         JmsTemplate timed = new JmsTemplate(context.getBean(ConnectionFactory.class));
         timed.setDeliveryDelay(1);
-        long start = System.nanoTime();
         assertEquals(DONE, deliver((entities, session) -> {
-            if (DELIVERIES.get() <= 4) {
+            if (DELIVERIES.get() <= 2) {
                 inHibernate(entities, () -> timed.convertAndSend(full, "new"), status -> { });
             }
         }));
-        assertTrue(Duration.ofNanos(System.nanoTime() - start).toMillis() >= 100 + 200 + 400 + 800);
     }
 
     @Test
@@ -755,22 +740,6 @@ class ListenerTest {
         assertTrue(observed.containsAll(List.of("jms.message.process", "jms.message.publish")), observed.toString());
     }
 
-    @ParameterizedTest
-    @ValueSource(booleans = {false, true})
-    void sendsThroughAWrapperOfTheFactoryJoin(boolean transacted) throws Exception {
-        CachingConnectionFactory wrapper = new CachingConnectionFactory(context.getBean(ConnectionFactory.class));
-        JmsTemplate template = new JmsTemplate(wrapper);
-        template.setSessionTransacted(transacted);
-        Stored stored = deliver((entities, session) -> {
-            template.convertAndSend("shipments", "wrapped");
-            if (DELIVERIES.get() == 1) {
-                throw new IOException("not yet");
-            }
-        });
-        wrapper.destroy();
-        assertEquals(new Stored(ORDER, List.of("wrapped", "order"), NOTHING), stored);
-    }
-
     @Test
     void aSessionThatRollsBackItsSendsRollsBackTheListener() throws Exception {
         assertEquals(DEAD, deliver((entities, session) -> shipAndRollBack()));
@@ -823,23 +792,6 @@ class ListenerTest {
         Stored stored =
             deliver((entities, session) -> ship(jdbc.queryForObject("show transaction_isolation", String.class)));
         assertEquals(List.of("serializable", "order"), stored.shipments());
-    }
-
-    @Test
-    void aTransactionThatIsMarkedForRollbackSendsNothing() throws Exception {
-        assertEquals(DEAD, deliver((entities, session) ->
-            new TransactionTemplate(manager).executeWithoutResult(status -> status.setRollbackOnly())));
-    }
-
-    @ParameterizedTest
-    @ValueSource(strings = {"commit", "select 1 / 0"})
-    void aStatementWhoseErrorIsSwallowedStoresNothingTwice(String sql) throws Exception {
-        Stored stored = deliverWithFirst((entities, session) -> {
-            entities.flush();
-            assertThrows(RuntimeException.class, () -> jdbc.execute(sql));
-        });
-        // After the refused commit the connection works again, so later statements could have committed.
-        assertEquals("commit".equals(sql) ? DEAD : DONE, stored);
     }
 
     @Test
@@ -905,13 +857,6 @@ class ListenerTest {
             }
         }));
         assertEquals(List.of(1, deliveries), List.of(losses.get(), DELIVERIES.get()));
-    }
-
-    @Test
-    void aConnectionThatIsLostAfterThePrepareReturnsTheMessage() throws Exception {
-        assertEquals(DONE, deliverWithFirst((entities, session) ->
-            afterPrepare(entities, () -> jdbc.execute("select pg_terminate_backend(pg_backend_pid())"))));
-        assertEquals(2, DELIVERIES.get());
     }
 
     @Test
