@@ -281,15 +281,20 @@ public final class SessionTransaction {
         };
     }
 
+    /** See {@link Transaction#undoWithin}. */
+    public void undoWithin() {
+        enlisted.undoWithin();
+    }
+
     /** See {@link Transaction#restartWithin}. */
     public void restartWithin() {
         enlisted.restartWithin();
     }
 
-    /** See {@link Transaction#enlistWithin}. */
+    /** See {@link Transaction#enlistWithinAsWorker}. */
     public void enlistWithin(String resource, SqlExecutor executor) {
         expectWithin();
-        enlisted.enlistWithin(resource, executor);
+        enlisted.enlistWithinAsWorker(resource, executor);
         late = new LateSends(session.connection().client(), resource, executor);
     }
 

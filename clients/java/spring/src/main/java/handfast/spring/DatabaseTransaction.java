@@ -43,6 +43,7 @@ final class DatabaseTransaction {
     private HibernateHooks hibernate;
     /** The data source that has lent the connection, which differs if {@link #dataSource} routes by tenant. */
     private DataSource target;
+    private boolean isFailed;
 
     DatabaseTransaction(PlatformTransactionManager manager, TransactionDefinition definition, DataSource dataSource) {
         this.manager = manager;
@@ -176,7 +177,9 @@ final class DatabaseTransaction {
             }
         }
         try (Statement statement = connection.createStatement()) {
-            DataSourceUtils.applyTransactionTimeout(statement, dataSource);
+            if (!isFailed) {
+                DataSourceUtils.applyTransactionTimeout(statement, dataSource);
+            }
             statement.execute(sql);
         }
     }
@@ -257,15 +260,22 @@ final class DatabaseTransaction {
         }
     }
 
-    /** Does nothing unless the transaction is running. */
-    void rollBack() {
+    /** Does nothing unless the transaction is running. {@code undo} restores the session, also after the timeout. */
+    void rollBack(Runnable undo) {
         if (!status.isCompleted()) {
+            isFailed = true;
+            undo.run();
             manager.rollback(status);
         }
     }
 
-    /** Spring leaves the transaction open after a TransactionException from a TransactionExecutionListener. */
-    void rollBackIfLeftOpen() {
+    /**
+     * Follows a failed commit, while the manager still has the connection. Spring leaves the transaction open after a
+     * TransactionException from a TransactionExecutionListener.
+     */
+    void rollBackIfLeftOpen(Runnable undo) {
+        isFailed = true;
+        undo.run();
         try {
             if (entityManager == null) {
                 connection.rollback();

@@ -41,7 +41,7 @@ final class Delivery {
         this.settings = settings;
         this.goesOn = goesOn;
         transaction = call.transaction;
-        spring = new ListenerTransaction(settings, transaction);
+        spring = new ListenerTransaction(settings, call);
     }
 
     void run(Listener listener) throws JMSException {
@@ -156,7 +156,7 @@ final class Delivery {
         public void afterCompletion(int status) {
             transaction.sendAtOnce();
             if (status != STATUS_COMMITTED && database != null) {
-                database.rollBackIfLeftOpen();
+                database.rollBackIfLeftOpen(transaction::undoWithin);
             }
         }
     }

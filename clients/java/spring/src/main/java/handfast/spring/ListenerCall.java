@@ -97,23 +97,27 @@ public final class ListenerCall {
                 listener.invoke();
             }
         } catch (JMSException | RuntimeException error) {
-            checkNotCancelled(error);
+            beginEnding();
+            if (isCancelled()) {
+                CancellationException cancelled = cancellationError();
+                cancelled.addSuppressed(error);
+                throw cancelled;
+            }
             throw error;
         } finally {
             beginEnding();
         }
-        checkNotCancelled(null);
+        checkNotCancelled();
     }
 
-    private void checkNotCancelled(Throwable thrown) {
-        beginEnding();
+    void checkNotCancelled() {
         if (isCancelled()) {
-            var error = new CancellationException("The listener was cancelled: " + cancellation.reason);
-            if (thrown != null) {
-                error.addSuppressed(thrown);
-            }
-            throw error;
+            throw cancellationError();
         }
+    }
+
+    private CancellationException cancellationError() {
+        return new CancellationException("The listener was cancelled: " + cancellation.reason);
     }
 
     void rollBack(Throwable error) {

@@ -25,6 +25,7 @@ final class ListenerTransaction {
     private static final Duration NO_TIMEOUT = Duration.ofHours(24);
 
     private final ListenerSettings settings;
+    private final ListenerCall call;
     private final SessionTransaction messages;
     /** Null if the manager cannot begin lazily. */
     private LazyResources lazy;
@@ -40,9 +41,10 @@ final class ListenerTransaction {
     /** Rolls back the delivery even if the listener catches it. */
     private RuntimeException failure;
 
-    ListenerTransaction(ListenerSettings settings, SessionTransaction messages) {
+    ListenerTransaction(ListenerSettings settings, ListenerCall call) {
         this.settings = settings;
-        this.messages = messages;
+        this.call = call;
+        messages = call.transaction;
         isolation = settings.definition.getIsolationLevel();
     }
 
@@ -136,8 +138,10 @@ final class ListenerTransaction {
         isReadOnly = value;
     }
 
+    /** Precedes each use of the database. */
     void begin() {
         checkNoFailure();
+        call.checkNotCancelled();
         if (!hasBegun()) {
             DefaultTransactionDefinition definition = new DefaultTransactionDefinition(settings.definition);
             definition.setIsolationLevel(isolation);
@@ -182,10 +186,10 @@ final class ListenerTransaction {
         });
     }
 
-    private void withManagersResources(ThreadState afterwards, Runnable call) {
+    private void withManagersResources(ThreadState afterwards, Runnable action) {
         lazy.unbind();
         try {
-            call.run();
+            action.run();
         } finally {
             lazy.bind();
             afterwards.apply();
@@ -236,7 +240,7 @@ final class ListenerTransaction {
             boolean areSendsUndone;
             isEnding = true;
             try {
-                withManagersResources(state, hasBegun() ? database::rollBack : Callbacks::runRollback);
+                withManagersResources(state, hasBegun() ? this::rollBackDatabase : Callbacks::runRollback);
             } finally {
                 isEnding = false;
                 database = null;
@@ -280,13 +284,17 @@ final class ListenerTransaction {
         }
         try {
             if (hasBegun()) {
-                database.rollBack();
+                rollBackDatabase();
             } else if (lazy != null) {
                 Callbacks.runRollback();
             }
         } catch (RuntimeException failed) {
             cause.addSuppressed(failed);
         }
+    }
+
+    private void rollBackDatabase() {
+        database.rollBack(messages::undoWithin);
     }
 
     private RuntimeException fail(RuntimeException error) {
