@@ -6,10 +6,10 @@ from typing import Any
 
 from .._asyncio import AsyncTransaction
 from .._blocking import Transaction
-from .._databases._driver import find_driver
+from .._databases._driver import Driver, find_driver
 from .._databases._facts import is_of
 from .._io import clean_up, run
-from .._orms._orm import ONLY_ADAPTER_COMMITS
+from .._orms._orm import ONLY_ADAPTER_COMMITS, Orm
 from .._within._following import Execute
 from ..errors import EndedByProgram, JoinError
 from ._handler import Adapter
@@ -73,7 +73,7 @@ class AdapterCall:
         connection = None if is_of(owner, ["sqlalchemy"]) else getattr(owner, "connection", owner)
         driver = find_driver(work.state.server.io, work.within.kind, connection)
         work.adapter_driver = driver
-        guards = [*work.state.orms, *filter(None, [driver])]
+        guards: list[Orm | Driver] = [*work.state.orms, *([driver] if driver else [])]
         try:
             for each in guards:
                 each.guard()
