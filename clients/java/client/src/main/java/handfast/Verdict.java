@@ -52,8 +52,8 @@ record Verdict(Blame blame, String reason, Duration retryAfter, List<Encoder> fa
                 return outage(text(cause, hidesText));
             }
         }
-        // A library's exception may not repeat the text of the database.
-        Throwable shown = DatabaseErrors.among(error).map(Throwable.class::cast).findFirst().orElse(error);
+        // The innermost error of the database is the one that the others have followed from.
+        Throwable shown = DatabaseErrors.among(error).map(Throwable.class::cast).reduce(error, (outer, inner) -> inner);
         return new Verdict(Blame.UNKNOWN, text(shown, hidesText));
     }
 

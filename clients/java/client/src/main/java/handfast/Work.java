@@ -393,7 +393,7 @@ final class Work {
     void undoWithin() {
         turn.lock();
         try {
-            if (within != null && !over) {
+            if (within != null) {
                 within.undo();
             }
         } finally {

@@ -42,6 +42,12 @@ class VerdictTest {
         assertEquals(List.of((long) Wire.DatabaseErrorCondition.TIMEOUT), conditions(error));
     }
 
+    @Test
+    void theReasonIsTheInnermostErrorOfTheDatabase() {
+        Throwable error = new IllegalStateException(new SQLException("aborted", new SQLException("duplicate key")));
+        assertTrue(Verdict.of(error, false).reason().contains("duplicate key"));
+    }
+
     private static List<Long> conditions(Throwable error) {
         return new DatabaseErrors(List.of(), false).of(error, Wire.DatabaseErrorStep.WORK).stream()
             .map(Encoder::delimited).map(bytes -> Arrays.copyOfRange(bytes.array(), 1, bytes.limit()))
