@@ -12,6 +12,7 @@ from conftest import Database, Databases, Kind, counts, left, new_queue, sent
 from django import db, http, test, urls
 from django.conf import settings
 from django.db import transaction
+from django.dispatch import Signal
 from private_servers import IS_NIGHTLY, free_port
 from server_fixtures import Proxies
 
@@ -180,6 +181,21 @@ def test_a_savepoint_takes_its_sends_with_it(
     with outer(), atomic() as tx:
         kept = send_in_savepoints(tx, queue)
     assert (shop.bodies(), sent(hf, queue)) == (["order"], kept)
+
+
+def test_a_refused_send_rolls_back_despite_send_robust(shop: Database, atomic: Atomic) -> None:
+    def ship(**_: object) -> None:
+        with atomic() as tx:
+            tx.send("missing", "refused")
+
+    booked = Signal()
+    booked.connect(ship)
+    for block in (atomic, transaction.atomic):
+        with pytest.raises(handfast.RolledBack, match="missing"), block():
+            book("never")
+            booked.send_robust(None)
+    book("plain")
+    assert shop.bodies() == ["plain"]
 
 
 def test_a_savepoint_inside_within_takes_its_sends_with_it(

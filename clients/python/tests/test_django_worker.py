@@ -2,6 +2,7 @@
 
 import contextlib
 import threading
+from collections.abc import Callable
 
 import pytest
 from asgiref.sync import sync_to_async
@@ -133,6 +134,29 @@ def test_a_write_beside_the_transaction_fails_the_handler(
         worker.run(until_empty=True)
     assert (shop.bodies(), other.bodies()) == (["long job", "progress", "reads"], [])
     assert left(hf, dead) == ["before", "nested", "routed"]
+
+
+def test_a_refused_send_fails_the_handler_of_an_adapter(
+    server: Handfast, hf: handfast.Handfast, databases: Databases
+) -> None:
+    shop, orders, worker = databases("postgres"), new_queue(hf), Worker(server.url)
+    shipments = [new_queue(hf), "missing"]
+    hf.send(orders, "order")
+
+    def adapter(callback: Callable[..., None]) -> None:
+        with transaction.atomic(), db.connection.cursor() as cursor:
+            callback(db.connection, cursor.execute)
+
+    @worker.handler(orders, within={shop.name: adapter})
+    def handle(*_: object) -> None:
+        book(queue := shipments.pop())
+        with contextlib.suppress(handfast.QueueNotFound), handfast.django.atomic(shop.name) as tx:
+            tx.send(queue, "shipment")
+
+    expected = shipments[:1]
+    with configured(shop):
+        worker.run(until_empty=True)
+    assert shop.bodies() == expected
 
 
 def test_more_threads_than_pooled_connections(server: Handfast, hf: handfast.Handfast, databases: Databases) -> None:

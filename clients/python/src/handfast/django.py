@@ -91,7 +91,11 @@ def atomic(
             connection.cursor() as cursor,
             client.within(resource, cursor.execute, timeout=timeout) as tx,
         ):
-            yield tx
+            try:
+                yield tx
+            finally:
+                if fault := tx._work.state.fault:  # A refused send fails the handler, even if that catches the error.
+                    handling.state.fail(*fault)
         return
     if client is None:
         _join_handler(resource, connection)

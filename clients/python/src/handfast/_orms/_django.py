@@ -266,7 +266,14 @@ class Enclosed(Django):
                 setattr(self._connection, name, method)
 
     def end_if_undone(self) -> None:
-        """If Django has rolled back everything since the transaction began, it goes on without Handfast."""
+        """If Django has rolled back everything since the transaction began, it goes on without Handfast.
+
+        After a refused send it cannot, and the outermost block fails to commit.
+        """
+        if self.work.state.fault is None:
+            self._end_if_nothing_is_left()
+
+    def _end_if_nothing_is_left(self) -> None:
         if self._is_attached and not any(self._calls_left()):
             self._detach()
             silent = MarkedForRollback("Django has rolled the transaction back", is_retryable=False)
@@ -281,7 +288,7 @@ class Enclosed(Django):
         try:
             method()
         finally:
-            self.end_if_undone()
+            self._end_if_nothing_is_left()
 
     def _roll_back_to(self, method: Callable[[str], None], sid: str) -> None:
         """Replaces an early marker row that the rollback has removed. The savepoint proves that no other came first."""
@@ -320,6 +327,8 @@ class Enclosed(Django):
             text = "rolled back: the transaction was ended before the outermost atomic block"
             raise RolledBack(text, self.work.id, is_retryable=False)
         try:
+            if fault := self.work.state.fault:
+                raise fault.rolled_back("rolled back", self.work.id)
             run(self._follow_savepoints())
             run(self.work.join(self.resource, self))
         except BaseException as error:
