@@ -1,4 +1,3 @@
-import dataclasses
 from argparse import ArgumentParser
 from datetime import timedelta
 
@@ -7,7 +6,6 @@ from django.db.models.functions import Coalesce
 from django.tasks import TaskResultStatus, task_backends
 from django.utils import timezone
 
-from .... import _protobuf as protobuf
 from .... import _wire as wire
 from ...._io import run
 from ....errors import HandfastError
@@ -16,12 +14,6 @@ from ...models import Result
 
 BATCH = 500
 DAYS_MAX = 36_500
-
-
-@dataclasses.dataclass
-class RemoveMessage(wire.Ask):
-    ASKS = 224
-    id: str = protobuf.plain(1, str)
 
 
 class Command(BaseCommand):
@@ -58,6 +50,6 @@ class Command(BaseCommand):
 def _discard_dead_letter(message_or_row: str) -> None:
     try:
         if letter := find_dead_letter(message_or_row):
-            run(client()._server.ask(RemoveMessage(letter.id), wire.Done))
+            run(client()._server.ask(wire.RemoveMessage(letter.id), wire.Done))
     except HandfastError as error:
         raise CommandError(f"the dead letter {message_or_row} cannot be discarded: {error}") from None
