@@ -4,6 +4,7 @@ pub(crate) mod enlist;
 pub(crate) mod joined;
 pub(crate) mod queue_work;
 pub(crate) mod queues;
+pub(crate) mod script;
 
 use futures_util::future::join_all;
 use handfast_db::{BranchFailure, DatabaseBranch};
@@ -17,7 +18,7 @@ use crate::branch::queues::QueuesBranch;
 pub(crate) enum Branch {
     Database(Box<dyn DatabaseBranch>),
     /// A database, on a connection of the application's pool.
-    Joined(Box<JoinedBranch>, ResourceKind),
+    Joined(Box<JoinedBranch>),
     /// Another queue manager.
     Queues(Box<QueuesBranch>),
     /// A service that the application calls itself, and that the coordinator prepares and ends.
@@ -28,7 +29,7 @@ impl Branch {
     pub fn kind(&self) -> ResourceKind {
         match self {
             Branch::Database(branch) => branch.resource().kind,
-            Branch::Joined(_, kind) => *kind,
+            Branch::Joined(branch) => branch.scripted.resource.kind,
             Branch::Queues(_) => ResourceKind::Service,
             Branch::Participant => ResourceKind::Participant,
         }
@@ -38,7 +39,7 @@ impl Branch {
         match self {
             Branch::Database(branch) => branch.failure(),
             Branch::Queues(branch) => branch.failure(),
-            Branch::Joined(branch, _) => branch.failure(),
+            Branch::Joined(branch) => branch.failure(),
             Branch::Participant => None,
         }
     }
@@ -64,7 +65,7 @@ pub(crate) async fn roll_back_databases(branches: &mut Vec<(ResourceName, Branch
     join_all(databases.into_iter().map(|(_, branch)| async move {
         match branch {
             Branch::Database(branch) => branch.roll_back().await,
-            Branch::Joined(branch, _) => branch.roll_back().await,
+            Branch::Joined(branch) => branch.roll_back().await,
             Branch::Queues(_) | Branch::Participant => {}
         }
     }))

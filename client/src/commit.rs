@@ -35,6 +35,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
 use crate::branch::enlist::{EnlistError, Enlisted};
+use crate::branch::script::ScriptErrors;
 use crate::branch::{Branch, roll_back_branches, roll_back_databases};
 use crate::commit::outcome::{CommitOutcome, InDoubt, KnownOutcome, known};
 use crate::commit::role::Role;
@@ -48,11 +49,38 @@ use crate::worker::signals::Signals;
 
 /// The blame that applies to a rollback. Used by the HTTP API.
 #[doc(hidden)]
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct AppliedBlame {
     pub kind: Kind,
     /// The server spaces the retries of the messages, so their consumer need not pause.
     pub is_delayed: bool,
+    /// The work has lost against concurrent work, so the consumer need not pause.
+    pub is_conflict: bool,
+    pub is_retryable: bool,
+    /// The cause and its remedy, if the server knows more than the error says.
+    pub advice: String,
+}
+
+impl AppliedBlame {
+    /// Reads the server's verdict, if it has given one.
+    fn new(reported: Kind, outcome: v1::TransactionOutcome) -> AppliedBlame {
+        let v1::TransactionOutcome { blame, delayed, conflict, retryable, advice, .. } = outcome;
+        let kind = blame.map_or(reported, |decided| decided.kind());
+        AppliedBlame { kind, is_delayed: delayed, is_conflict: conflict, is_retryable: retryable, advice }
+    }
+
+    /// Gives the failure of a script's statement the meaning that the server has found.
+    fn explain(&self, cause: RollbackCause) -> RollbackCause {
+        let RollbackCause::Database { resource, mut error } = cause else { return cause };
+        if !self.advice.is_empty() {
+            error = format!("{error}; {}", self.advice);
+        }
+        match self.kind {
+            Kind::Reject => RollbackCause::RowsMayBeStored { reason: error },
+            _ if self.is_retryable || self.kind == Kind::Outage => RollbackCause::Database { resource, error },
+            _ => RollbackCause::Statement { resource, error: error.clone(), blame: Blame::Message { error } },
+        }
+    }
 }
 
 /// The state needed to commit or roll back a transaction.
@@ -82,6 +110,8 @@ pub(crate) struct Ending {
     /// What the last resource has done with the transaction in a pipeline.
     pub decision: Option<Box<Decision>>,
     pub within: Option<Within>,
+    pub has_early_marker: bool,
+    pub script_errors: ScriptErrors,
     /// Wakes the caller when the last resource has committed.
     pub decided: Option<oneshot::Sender<()>>,
     pub signals: Option<Arc<Signals>>,
@@ -106,7 +136,7 @@ impl Ending {
             // The statements were cancelled, and the commit with them, unless that was too late.
             Some(_) if self.may_have_committed => {
                 roll_back_databases(&mut self.branches).await;
-                return self.report(false, None).await;
+                return self.report(false, None).await.0;
             }
             Some(failure) => return self.fail(failure).await,
             None => {}
@@ -213,7 +243,12 @@ impl Ending {
         self.settle_request().await;
         let is_fair = blame == Blame::None || self.elsewhere().await.is_none();
         let blame = if is_fair { blame } else { Blame::None };
-        self.send_rollback(reported(&blame, failure)).await.map(|_| blame)
+        let applied = self.send_rollback(reported(&blame, failure)).await?;
+        Ok(if applied.advice.is_empty() || applied.kind != Kind::Reject {
+            blame
+        } else {
+            Blame::Reject { error: applied.advice }
+        })
     }
 
     /// Rolls back after a failure of unknown cause (P103), or for an outage. Returns the blame that applies.
@@ -236,13 +271,30 @@ impl Ending {
         self.abandon(if is_excused { v1::Blame::outage(blame.error) } else { blame }).await
     }
 
-    /// After `within`, the coordinator rolls back the other queue managers, once it knows whether rows are stored (P128).
+    /// With an early marker, the coordinator rolls back the other queue managers, once it knows whether rows are stored
+    /// (P128).
     async fn roll_back_branches(&mut self, blame: v1::Blame) {
         let mut branches = std::mem::take(&mut self.branches);
-        match self.within {
-            Some(_) => roll_back_databases(&mut branches).await,
-            None => roll_back_branches(branches, blame).await,
+        roll_back_databases(&mut branches).await;
+        if !self.is_checked() {
+            roll_back_branches(branches, self.with_script_errors(blame)).await;
         }
+    }
+
+    fn is_checked(&self) -> bool {
+        self.within.is_some() || self.has_early_marker
+    }
+
+    /// Follows the rollback of the databases.
+    fn with_script_errors(&self, blame: v1::Blame) -> v1::Blame {
+        if self.pool.take_incomplete_rollback(self.id) {
+            self.script_errors.note_incomplete_rollback();
+        }
+        self.script_errors.add_to(blame, self.hides_errors)
+    }
+
+    fn note_verdict(&self, applied: &AppliedBlame) {
+        self.signals.iter().for_each(|signals| signals.note_verdict(applied));
     }
 
     /// If the request to commit went out ahead, waits for its answer before the coordinator hears anything else. After a `go`,
@@ -271,7 +323,7 @@ impl Ending {
     async fn elsewhere(&self) -> Option<RollbackCause> {
         let known = self.joining.as_ref()?;
         let resource = known.name.clone();
-        let error = match Enlisted::ask(&self.session, self.id, self.role.number(), &resource).await {
+        let error = match Enlisted::ask(&self.session, self.id, self.role.number(), &resource, false).await {
             Ok(found) if found.resource == *known => return None,
             Ok(_) => EnlistError::OtherResource { resource: resource.clone() }.to_string(),
             Err(RequestError::Refused(refused)) => refused.to_string(),
@@ -282,23 +334,24 @@ impl Ending {
     }
 
     async fn send_rollback(&self, blame: v1::Blame) -> Result<AppliedBlame, RequestError> {
+        let blame = self.with_script_errors(match &self.within {
+            Some(within) => within.blame(blame),
+            None => blame,
+        });
+        let (gtrid, reported) = (self.id.to_string(), AppliedBlame { kind: blame.kind(), ..AppliedBlame::default() });
         if self.may_have_committed {
             // The server would believe a rollback (P11).
-            let report = v1::ReportOutcome { gtrid: self.id.to_string(), committed: false, ahead: false, blame: None };
+            let blame = (!blame.causes.is_empty()).then(|| Box::new(blame));
+            let report = v1::ReportOutcome { gtrid, committed: false, ahead: false, blame };
             let late = |_| RequestError::Lost { server: self.session.server().clone(), cause: Cause::TimedOut };
             let answer = timeout(OUTCOME_ASKED_FOR, self.session.send_request(Ask::ReportOutcome(report))).await;
             let outcome = expect_response!(self.session, answer.map_err(late)??, Outcome, "report")?;
-            return check_rolled_back(&outcome).map(|()| AppliedBlame { kind: blame.kind(), is_delayed: false });
+            return check_rolled_back(&outcome).map(|()| reported);
         }
-        let blame = match &self.within {
-            Some(within) => within.blame(blame),
-            None => blame,
-        };
-        let (gtrid, by_dependent) = (self.id.to_string(), matches!(self.role, Role::Dependent(_)));
-        let reported = AppliedBlame { kind: blame.kind(), is_delayed: false };
+        let by_dependent = matches!(self.role, Role::Dependent(_));
         let ask = v1::Rollback { gtrid, blame: Some(blame), ahead: false, by_dependent };
         let asking = self.session.send_request(Ask::Rollback(ask));
-        let answer = if self.within.as_ref().is_some_and(Within::is_prepared) {
+        let answer = if self.has_early_marker || self.within.as_ref().is_some_and(Within::is_prepared) {
             // The response waits for the outcome, which may need an operator.
             timeout(OUTCOME_ASKED_FOR, asking).await.map_err(|_| not_known("it is in doubt"))?
         } else {
@@ -306,11 +359,10 @@ impl Ending {
         };
         match answer {
             Ok(Answer::Outcome(outcome)) => {
-                if self.within.is_some() {
+                if self.is_checked() {
                     check_rolled_back(&outcome)?;
                 }
-                let kind = outcome.blame.map_or(reported.kind, |decided| decided.kind());
-                Ok(AppliedBlame { kind, is_delayed: outcome.delayed })
+                Ok(AppliedBlame::new(reported.kind, outcome))
             }
             Ok(_) => Ok(reported),
             // The transaction has ended already, without a commit.
@@ -339,14 +391,22 @@ impl Ending {
         let blame = self.blame_of(&failure);
         self.roll_back_branches(blame).await;
         self.settle_request().await;
-        if failure.blame != Blame::None
+        if (failure.blame != Blame::None || self.script_errors.has_failure())
             && !is_rejection
             && let Some(cause) = self.elsewhere().await
         {
-            failure = BranchFailure::blameless(cause);
+            (failure, self.script_errors) = (BranchFailure::blameless(cause), ScriptErrors::default());
         }
         match timeout(OUTCOME_ASKED_FOR, self.send_rollback(self.blame_of(&failure))).await {
-            Ok(Ok(applied)) => self.signals.iter().filter(|_| applied.is_delayed).for_each(|it| it.note_delay()),
+            Ok(Ok(applied)) => {
+                self.note_verdict(&applied);
+                if self.script_errors.has_failure() {
+                    return applied.explain(failure.cause);
+                }
+            }
+            Ok(Err(error)) if error.code() == Some(RefusalCode::DatabaseDisagrees) => {
+                return RollbackCause::RowsMayBeStored { reason: error.to_string() };
+            }
             // The server rolls it back when it learns that this client is gone, or when its time is up.
             Ok(Err(error)) => tracing::debug!(id = %self.id, %error, "rollback not acknowledged"),
             Err(_) => tracing::debug!(id = %self.id, "rollback not acknowledged in time"),
@@ -380,7 +440,7 @@ impl Ending {
             Decision::Committed if go.verifies => {
                 (self.joining, self.may_have_committed) = (None, false);
                 reach(CrashPoint::ClientDecided);
-                self.report(true, None).await
+                self.report(true, None).await.0
             }
             decision => self.conclude(resource, decision).await,
         }
@@ -402,7 +462,7 @@ impl Ending {
         }
         let is_committed = matches!(decision, Decision::Committed);
         let decided = self.decided.take().filter(|_| is_committed);
-        let outcome = self.report(is_committed, decided).await;
+        let (outcome, applied) = self.report(is_committed, decided).await;
         match (decision, outcome) {
             (Decision::Committed, CommitOutcome::RolledBack { .. }) => {
                 tracing::error!(id = %self.id, %resource, "the database committed a transaction that the coordinator rolled back");
@@ -410,7 +470,12 @@ impl Ending {
             }
             (Decision::Uncertain { error: Some(error) }, CommitOutcome::RolledBack { .. }) => {
                 let error = if self.hides_errors { code_only(&error) } else { error };
-                CommitOutcome::RolledBack { why: RollbackCause::Database { resource, error } }
+                let why = RollbackCause::Database { resource, error };
+                let Some(applied) = applied.filter(|_| self.script_errors.has_failure()) else {
+                    return CommitOutcome::RolledBack { why };
+                };
+                self.note_verdict(&applied);
+                CommitOutcome::RolledBack { why: applied.explain(why) }
             }
             (_, outcome) => outcome,
         }
@@ -418,13 +483,23 @@ impl Ending {
 
     /// Reports the result of the database commit, retrying until the coordinator responds. Returns the coordinator's
     /// outcome, which is committed only once every queue manager has applied it (P19). `decided` fires as soon as the
-    /// report is queued, so the report precedes the client's later requests.
-    async fn report(&self, committed: bool, mut decided: Option<oneshot::Sender<()>>) -> CommitOutcome {
+    /// report is queued, so the report precedes the client's later requests. Also returns the verdict on the errors of
+    /// the script (P241).
+    async fn report(
+        &self,
+        committed: bool,
+        mut decided: Option<oneshot::Sender<()>>,
+    ) -> (CommitOutcome, Option<AppliedBlame>) {
         let deadline = Instant::now() + OUTCOME_ASKED_FOR;
-        let ahead = decided.is_some();
+        let (ahead, mut applied) = (decided.is_some(), None);
+        let blame = (!committed).then(|| {
+            let failed = v1::Blame::outage("the database could not commit".to_owned());
+            Box::new(self.with_script_errors(if self.counts_attempts { failed } else { Blame::None.into() }))
+        });
+        let blame = blame.filter(|blame| !blame.causes.is_empty());
         let reporting = async {
             loop {
-                let ask = v1::ReportOutcome { gtrid: self.id.to_string(), committed, ahead, blame: None };
+                let ask = v1::ReportOutcome { gtrid: self.id.to_string(), committed, ahead, blame: blame.clone() };
                 let asked = self.session.start_ask(Ask::ReportOutcome(ask), None).await;
                 if let Some(decided) = decided.take() {
                     // The caller may be gone.
@@ -437,7 +512,10 @@ impl Ending {
                 match answer {
                     Ok(Answer::Outcome(outcome)) => match known(&outcome) {
                         KnownOutcome::Undecided { .. } => return None,
-                        known => return Some(self.in_doubt().conclude(known)),
+                        known => {
+                            applied = Some(AppliedBlame::new(Kind::Outage, outcome));
+                            return Some(self.in_doubt().conclude(known));
+                        }
                     },
                     Err(RequestError::Lost { .. } | RequestError::Unreachable { .. }) => {}
                     // It knows the outcome already, or cannot tell it now. Ask for it.
@@ -445,11 +523,12 @@ impl Ending {
                 }
             }
         };
-        match tokio::time::timeout_at(deadline, reporting).await {
+        let outcome = match tokio::time::timeout_at(deadline, reporting).await {
             Ok(Some(outcome)) => outcome,
             Ok(None) => self.in_doubt().ask_until(deadline).await,
             Err(_) => CommitOutcome::Unknown(self.in_doubt()),
-        }
+        };
+        (outcome, applied)
     }
 
     pub fn in_doubt(&self) -> InDoubt {

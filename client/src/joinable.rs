@@ -39,19 +39,6 @@ pub trait JoinableIsolated: Joinable {}
 pub struct JoinRequest<'a> {
     pub(crate) tx: &'a mut Transaction,
     pub(crate) name: &'a ResourceName,
-    #[cfg_attr(not(any(feature = "sqlx-mysql", feature = "sqlx-postgres")), expect(dead_code))]
+    #[cfg_attr(not(feature = "sqlx"), expect(dead_code))]
     pub(crate) isolation: Option<Isolation>,
-}
-
-#[cfg(any(feature = "sqlx-mysql", feature = "sqlx-postgres"))]
-impl Isolation {
-    /// Returns the statement that sets the level, with its semicolon, or nothing for the database's default.
-    fn statement(level: Option<Isolation>) -> &'static str {
-        match level {
-            None => "",
-            Some(Isolation::ReadCommitted) => "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; ",
-            Some(Isolation::RepeatableRead) => "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; ",
-            Some(Isolation::Serializable) => "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE; ",
-        }
-    }
 }

@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use handfast_db::{ConnectionPool, Database};
-use handfast_protocol::{Resource, ResourceKind, ResourceName};
+use handfast_protocol::{GlobalId, Resource, ResourceKind, ResourceName};
+use handfast_wire::v1;
 
 use crate::limits::{POOLED_QUEUE_MANAGERS_MAX, POOLED_RESOURCES_MAX};
 use crate::pool::reply_queue::ReplyQueues;
@@ -33,6 +34,8 @@ struct PooledResource {
     connection_pool: Option<(&'static str, Arc<dyn ConnectionPool>)>,
     /// The resource as the coordinator last described it. A last resource that is known joins with the request to commit.
     known: Option<Arc<Resource>>,
+    /// The script of `known`, if it serves every transaction.
+    script: Option<Arc<v1::Script>>,
     /// The generation of the session that has enlisted it last.
     enlisted_on: Option<u64>,
 }
@@ -75,8 +78,25 @@ impl Pool {
         if let Some(pooled) = pooled(&mut self.resources(), name)
             && pooled.known.as_ref() != told
         {
-            pooled.known = told.cloned();
+            (pooled.known, pooled.script) = (told.cloned(), None);
         }
+    }
+
+    pub fn script(&self, name: &ResourceName) -> Option<Arc<v1::Script>> {
+        self.resources().get(name)?.script.clone()
+    }
+
+    pub fn know_script(&self, name: &ResourceName, script: &Arc<v1::Script>) {
+        if let Some(pooled) = self.resources().get_mut(name) {
+            pooled.script = Some(Arc::clone(script));
+        }
+    }
+
+    /// See [`ConnectionPool::take_incomplete_rollback`].
+    pub fn take_incomplete_rollback(&self, id: GlobalId) -> bool {
+        let resources = self.resources();
+        let mut pools = resources.values().filter_map(|pooled| pooled.connection_pool.as_ref());
+        pools.any(|(_, pool)| pool.take_incomplete_rollback(id))
     }
 
     /// The session with the queue manager at this address, which many transactions share.

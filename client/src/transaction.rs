@@ -2,7 +2,7 @@
 
 mod abandon;
 mod ahead;
-mod causes;
+pub(crate) mod causes;
 pub(crate) mod delegated;
 mod group;
 pub(crate) mod home;
@@ -39,6 +39,7 @@ use crate::branch::Branch;
 use crate::branch::enlist::EnlistError;
 use crate::branch::queue_work::QueueWork;
 use crate::branch::queues::QueuesBranch;
+use crate::branch::script::ScriptErrors;
 use crate::commit::Ending;
 use crate::commit::outcome::{CommitOutcome, InDoubt, NotCommitted};
 use crate::commit::phase_two::PhaseTwo;
@@ -90,6 +91,9 @@ pub struct Transaction {
     /// What the last resource has done with it in a pipeline.
     decision: Option<Box<Decision>>,
     within: Option<Within>,
+    /// A joined database has its marker row already, which the server checks after a rollback (P128).
+    has_early_marker: bool,
+    script_errors: ScriptErrors,
     counts_cuts: bool,
     counts_attempts: bool,
     counts_refusals: bool,
@@ -195,6 +199,8 @@ impl Transaction {
             may_have_committed: false,
             decision: None,
             within: None,
+            has_early_marker: false,
+            script_errors: ScriptErrors::default(),
             counts_cuts,
             counts_attempts,
             counts_refusals: true,
@@ -271,6 +277,8 @@ impl Transaction {
     }
 
     /// Sends a message to `queue` and returns its id. The message becomes visible when the transaction commits.
+    ///
+    /// After any error of a send, the commit fails too.
     pub async fn send(&mut self, queue: &str, message: Message) -> Result<MessageId, SendError> {
         let sent = self.work().send_all(Outgoing::to(queue, std::iter::once(message))).await?;
         send::single(&self.work().session, &sent.ids)
@@ -329,6 +337,17 @@ impl Transaction {
     ) -> Result<Vec<MessageId>, SendError> {
         let messages = options.in_transaction(self.work(), queue, messages).await;
         Ok(self.work().send_all(messages).await?.ids)
+    }
+
+    /// Like [`Self::send_batch_with`], but the transaction can still commit after a refusal, without these messages.
+    pub async fn try_send_batch(
+        &mut self,
+        queue: &str,
+        messages: Vec<Message>,
+        options: SendOptions,
+    ) -> Result<Vec<MessageId>, SendError> {
+        let messages = options.in_transaction(self.work(), queue, messages).await;
+        Ok(self.work().try_send_all(messages).await?.ids)
     }
 
     /// Receives the message at a position returned by a peek, regardless of queue order. If the message is locked,
@@ -534,8 +553,8 @@ impl Transaction {
     }
 
     async fn request_commit(&mut self) -> Result<(), RollbackCause> {
-        let session = &self.own.session;
-        let messages = last_sends(session, self.id, std::mem::take(&mut self.last_sends)).await?;
+        let (sends, session) = (self.take_last_sends(), &self.own.session);
+        let messages = last_sends(session, self.id, sends).await?;
         let started = CommitRequest::start(session, self.id, Vec::new(), messages, self.joining.as_deref()).await;
         self.commit_request = Some(started.map_err(SendError::from)?);
         Ok(())
@@ -548,7 +567,7 @@ impl Transaction {
     pub async fn commit(mut self) -> CommitOutcome {
         self.stop_timers();
         if self.failure().is_none_or(|failure| !matches!(failure.blame, Blame::Reject { .. }))
-            && let Some((resource, branch, _)) = self.take_followed()
+            && let Some((resource, branch)) = self.take_followed()
         {
             let in_doubt = self.in_doubt();
             let committing = in_doubt.runtime().spawn(self.commit_followed(resource, *branch));
@@ -648,6 +667,12 @@ impl Transaction {
         self.hides_errors = true;
     }
 
+    /// Takes what goes out with the commit, which fails if a send has (P246).
+    fn take_last_sends(&mut self) -> LastSends {
+        let refusal = self.queue_work().find_map(|work| work.refused_send.clone());
+        std::mem::take(&mut self.last_sends).after(refusal)
+    }
+
     fn end(mut self) -> (Ending, InDoubt) {
         let in_doubt = InDoubt::new(self.own.session.clone(), self.id);
         (self.ending(), in_doubt)
@@ -657,6 +682,7 @@ impl Transaction {
         self.is_ended = true;
         self.stop_timers();
         let failure = self.failure();
+        let sends = self.take_last_sends();
         let branches = std::mem::take(&mut self.branches).into_iter().collect();
         Ending {
             session: self.own.session.clone(),
@@ -665,7 +691,7 @@ impl Transaction {
             role: self.role,
             branches,
             joining: self.joining.take(),
-            sends: std::mem::take(&mut self.last_sends),
+            sends,
             failure,
             counts_cuts: self.counts_cuts,
             counts_attempts: self.counts_attempts,
@@ -675,6 +701,8 @@ impl Transaction {
             may_have_committed: self.may_have_committed,
             decision: self.decision.take(),
             within: self.within.take(),
+            has_early_marker: self.has_early_marker,
+            script_errors: self.script_errors.clone(),
             decided: None,
             signals: self.signals.take(),
         }

@@ -20,22 +20,21 @@ pub(crate) struct Enlisted {
     pub xid: Xid,
     /// Statements that a two-phase database runs before its prepare, and that fail at a copy (P161).
     pub probes: Vec<String>,
+    pub script: Option<Arc<v1::Script>>,
 }
 
 impl Enlisted {
-    /// `dependent` is 0 for the owner of the transaction.
+    /// `dependent` is 0 for the owner of the transaction. `script`: a connection of the application's pool will join.
     pub async fn ask(
         session: &Session,
         id: GlobalId,
         dependent: u32,
         name: &ResourceName,
+        script: bool,
     ) -> Result<Enlisted, RequestError> {
-        let ask = v1::Enlist {
-            gtrid: id.to_string(),
-            resource: name.as_str().to_owned(),
-            dependent,
-            ..v1::Enlist::default()
-        };
+        let marker = if script { v1::enlist::Marker::Joined } else { v1::enlist::Marker::Last }.into();
+        let (gtrid, resource) = (id.to_string(), name.to_string());
+        let ask = v1::Enlist { gtrid, resource, dependent, marker, script, ..v1::Enlist::default() };
         let answer = session.send_request(Ask::Enlist(ask)).await?;
         let wire = expect_response!(session, answer, Enlisted, "enlist")?;
         Enlisted::try_from(wire).map_err(|malformed| session.unreadable(malformed))
@@ -48,7 +47,8 @@ impl TryFrom<v1::Enlisted> for Enlisted {
     fn try_from(wire: v1::Enlisted) -> Result<Enlisted, Malformed> {
         let resource = wire.resource.ok_or(Malformed::Missing("resource"))?;
         let xid = wire.xid.ok_or(Malformed::Missing("xid"))?;
-        Ok(Enlisted { resource: Arc::new(resource.try_into()?), xid: xid.try_into()?, probes: wire.sql })
+        let (probes, script) = (wire.sql, wire.script.map(Arc::from));
+        Ok(Enlisted { resource: Arc::new(resource.try_into()?), xid: xid.try_into()?, probes, script })
     }
 }
 
@@ -87,6 +87,9 @@ pub enum EnlistError {
     Sqlite { resource: ResourceName, cause: rusqlite::Error },
     #[error("{resource} cannot be used: {cause}")]
     Database { resource: ResourceName, cause: Box<dyn std::error::Error + Send + Sync> },
+    /// A check of the connection has failed, and no retry can succeed before somebody follows the advice.
+    #[error("{resource} cannot be used: {cause}; {advice}")]
+    Unsuitable { resource: ResourceName, cause: Box<dyn std::error::Error + Send + Sync>, advice: String },
     /// The SQLite file does not exist on this host. It must be on the server's host, so that recovery can open it.
     #[error(
         "file {path} of {resource} was not found: a SQLite resource must be used on the server's host, by its absolute path"
@@ -226,6 +229,7 @@ impl EnlistError {
             | EnlistError::TooManyBranches
             | EnlistError::NoDriver { .. }
             | EnlistError::Withheld { .. }
+            | EnlistError::Unsuitable { .. }
             | EnlistError::NoFile { .. }
             | EnlistError::WrongDatabase { .. }
             | EnlistError::WrongQueueManager { .. }

@@ -1,7 +1,7 @@
-//! A transaction's work on a connection of the application's pool.
+//! A transaction's work on a connection of the application's pool. The client runs the server's script there (P240), and
+//! notes each error for the server to judge.
 //!
-//! It ends in one of two ways. With [`EndSql`], the client inserts the marker row last, and commits or prepares, as
-//! with its own drivers. Otherwise the transaction follows the database, as after `within` (P127).
+//! The client commits or prepares such a branch, unless the transaction follows the database, as after `within` (P127).
 
 use std::any::Any;
 use std::fmt;
@@ -11,10 +11,13 @@ use async_trait::async_trait;
 use handfast_db::limits::DATABASE_COMMIT_WITHIN;
 use handfast_db::{BranchFailure, CutOff, Decision, Finished, LastResource, RollbackCause, with_causes};
 use handfast_protocol::{Blame, Resource};
+use handfast_wire::v1;
+use handfast_wire::v1::database_error::Step;
 use tokio::runtime::Handle;
 use tokio::time::timeout;
 
-use crate::error::{HandlerError, HandlerResult};
+use crate::branch::script::ScriptErrors;
+use crate::error::HandlerResult;
 
 /// An isolation level of SQL. SQLite is always serializable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,6 +35,14 @@ pub(crate) trait OpenTransaction: Any + Send {
 
     async fn execute(&mut self, sql: &str) -> HandlerResult;
 
+    /// Runs the statements up to the first that fails. `is_end`: they end the database's transaction.
+    async fn execute_all(&mut self, statements: &[String], _is_end: bool) -> HandlerResult {
+        for sql in statements {
+            self.execute(sql).await?;
+        }
+        Ok(())
+    }
+
     /// Whether the library has ended the transaction, so that statements commit by themselves.
     fn has_ended(&self) -> bool {
         false
@@ -42,21 +53,23 @@ pub(crate) trait OpenTransaction: Any + Send {
         None
     }
 
+    /// Ends a statement whose future was dropped, behind which a rollback would wait.
+    async fn interrupt(&mut self) {}
+
     async fn commit(self: Box<Self>) -> HandlerResult;
 
+    /// Ends the library's own transaction, which is empty if the script has ended the database's.
     async fn roll_back(self: Box<Self>);
 }
 
-#[derive(Debug)]
-#[cfg_attr(not(any(feature = "sqlx-mysql", feature = "sqlx-postgres")), allow(dead_code))]
-pub(crate) struct EndSql {
+/// What a branch runs, and where it notes the errors.
+#[derive(Debug, Clone)]
+pub(crate) struct Scripted {
     pub resource: Arc<Resource>,
-    /// Runs the database's deferred checks.
-    pub deferred: String,
-    /// Inserts the marker row, and prepares a two-phase database. It does not commit.
-    pub mark: String,
-    /// Reads an error of these two. The result is `Fenced` or `RolledBack`.
-    pub classify: fn(&Arc<Resource>, &HandlerError) -> Decision,
+    pub script: Arc<v1::Script>,
+    pub errors: ScriptErrors,
+    /// The library commits, and the transaction follows the database.
+    pub is_followed: bool,
 }
 
 /// Dropping it rolls back.
@@ -64,13 +77,13 @@ pub(crate) struct JoinedBranch {
     /// The mutex only keeps `Transaction` `Sync`.
     open: Mutex<Option<Box<dyn OpenTransaction>>>,
     runtime: Handle,
-    pub end: Option<EndSql>,
+    pub scripted: Scripted,
     pub isolation: Option<Isolation>,
 }
 
 impl JoinedBranch {
-    pub fn new(open: impl OpenTransaction, runtime: Handle) -> JoinedBranch {
-        JoinedBranch { open: Mutex::new(Some(Box::new(open))), runtime, end: None, isolation: None }
+    pub fn new(open: impl OpenTransaction, scripted: Scripted, runtime: Handle) -> JoinedBranch {
+        JoinedBranch { open: Mutex::new(Some(Box::new(open))), runtime, scripted, isolation: None }
     }
 
     fn slot(&mut self) -> &mut Option<Box<dyn OpenTransaction>> {
@@ -81,9 +94,14 @@ impl JoinedBranch {
         self.slot().as_deref_mut().expect("only its end takes the transaction")
     }
 
+    /// A retry would repeat the rows, so the messages are rejected (P129).
     pub fn failure(&self) -> Option<BranchFailure> {
         let open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
-        open.as_ref()?.has_ended().then(|| ended_early("a cancelled `begin` of a nested transaction"))
+        open.as_ref().filter(|open| open.has_ended())?;
+        let reason = "a cancelled `begin` of a nested transaction has ended the database's transaction, so later \
+                      statements have committed";
+        let (blame, reason) = (Blame::Reject { error: reason.to_owned() }, reason.to_owned());
+        Some(BranchFailure { blame, ..BranchFailure::blameless(RollbackCause::RowsMayBeStored { reason }) })
     }
 
     /// Runs one of Handfast's own statements.
@@ -91,59 +109,81 @@ impl JoinedBranch {
         timeout(DATABASE_COMMIT_WITHIN, self.open().execute(sql)).await?
     }
 
-    pub async fn commit(mut self) -> HandlerResult {
+    /// Runs a list of the script. The error is its text.
+    async fn run(&mut self, step: Step, statements: &[String], is_end: bool) -> Result<(), String> {
+        let done = async { timeout(DATABASE_COMMIT_WITHIN, self.open().execute_all(statements, is_end)).await? }.await;
+        done.map_err(|error| {
+            self.scripted.errors.note(&self.scripted.resource, step, &*error);
+            with_causes(&*error)
+        })
+    }
+
+    /// Lifts the guards of a branch that the transaction follows, and lets the library commit.
+    pub async fn commit_followed(mut self) -> HandlerResult {
+        let script = Arc::clone(&self.scripted.script);
+        if let Err(error) =
+            async { timeout(DATABASE_COMMIT_WITHIN, self.open().execute_all(&script.commit, false)).await? }.await
+        {
+            self.roll_back().await;
+            return Err(error);
+        }
         let open = self.slot().take().expect("only its end takes the transaction");
         timeout(DATABASE_COMMIT_WITHIN, open.commit()).await?
     }
 
     pub async fn roll_back(mut self) {
-        roll_back(self.slot().take()).await;
+        if let Some(open) = self.slot().take() {
+            roll_back(open, self.scripted.clone()).await;
+        }
+    }
+
+    /// Gives the connection back after the script has ended its transaction. Nobody waits for that.
+    fn release(&mut self) {
+        if let Some(open) = self.slot().take() {
+            self.runtime.spawn(timeout(DATABASE_COMMIT_WITHIN, open.roll_back()));
+        }
     }
 
     /// See [`DatabaseBranch::finish`](handfast_db::DatabaseBranch::finish).
-    pub async fn finish(mut self, end: EndSql, is_early: bool) -> Result<Finished, BranchFailure> {
-        let is_last = end.resource.kind.is_last_resource();
-        let checked = match (is_last, is_early) {
-            (true, false) => Ok(()),
-            (true, true) => self.execute(&end.deferred).await,
-            // The branch may be prepared after an error. The coordinator then rolls it back (P8).
-            (false, _) => self.execute(&end.mark).await,
-        };
-        match checked {
-            Ok(()) if is_last => Ok(Finished::Last(Box::new(Last { branch: self, end }))),
-            Ok(()) => {
-                // This only releases the connection. At MySQL, `roll_back` would end the prepared branch by its name.
-                drop(self.slot().take());
-                Ok(Finished::Prepared)
-            }
-            Err(error) => {
-                self.roll_back().await;
-                Err(match (end.classify)(&end.resource, &error) {
-                    Decision::RolledBack(failure) => failure,
-                    _ => BranchFailure::blameless(RollbackCause::Fenced { resource: end.resource.name.clone() }),
-                })
+    pub async fn finish(mut self) -> Result<Finished, BranchFailure> {
+        let script = Arc::clone(&self.scripted.script);
+        let prepares = script.commit.is_empty();
+        // The branch may be prepared after an error. The coordinator then rolls it back (P8).
+        if let Err(error) = self.run(Step::Close, &script.close, prepares).await {
+            let resource = self.scripted.resource.name.clone();
+            self.roll_back().await;
+            return Err(BranchFailure::blameless(RollbackCause::Database { resource, error }));
+        }
+        if prepares {
+            self.release();
+            return Ok(Finished::Prepared);
+        }
+        Ok(Finished::Last(Box::new(self)))
+    }
+}
+
+async fn roll_back(mut open: Box<dyn OpenTransaction>, Scripted { resource, script, errors, .. }: Scripted) {
+    let rolling_back = async {
+        open.interrupt().await;
+        for sql in &script.undo {
+            if let Err(error) = open.execute(sql).await {
+                errors.note(&resource, Step::RollBack, &*error);
             }
         }
-    }
-}
-
-/// A retry would repeat the rows, so the messages are rejected (P129).
-pub(crate) fn ended_early(by: &str) -> BranchFailure {
-    let reason = format!("{by} has ended the database's transaction, so later statements have committed");
-    let blame = Blame::Reject { error: reason.clone() };
-    BranchFailure { blame, ..BranchFailure::blameless(RollbackCause::RowsMayBeStored { reason }) }
-}
-
-async fn roll_back(open: Option<Box<dyn OpenTransaction>>) {
-    if let Some(open) = open {
-        timeout(DATABASE_COMMIT_WITHIN, open.roll_back()).await.ok();
-    }
+        if open.execute_all(&script.roll_back, true).await.is_err() {
+            for sql in &script.abort {
+                open.execute(sql).await.ok();
+            }
+        }
+        open.roll_back().await;
+    };
+    timeout(DATABASE_COMMIT_WITHIN, rolling_back).await.ok();
 }
 
 impl Drop for JoinedBranch {
     fn drop(&mut self) {
-        if let open @ Some(_) = self.slot().take() {
-            self.runtime.spawn(roll_back(open));
+        if let Some(open) = self.slot().take() {
+            self.runtime.spawn(roll_back(open, self.scripted.clone()));
         }
     }
 }
@@ -154,39 +194,28 @@ impl fmt::Debug for JoinedBranch {
     }
 }
 
-#[derive(Debug)]
-struct Last {
-    branch: JoinedBranch,
-    end: EndSql,
-}
-
 #[async_trait]
-impl LastResource for Last {
+impl LastResource for JoinedBranch {
     fn resource(&self) -> &Arc<Resource> {
-        &self.end.resource
+        &self.scripted.resource
     }
 
     async fn probe(&mut self, sql: &str) -> Result<(), String> {
-        let Err(error) = self.branch.execute(sql).await else { return Ok(()) };
-        match (self.end.classify)(&self.end.resource, &error) {
-            // The transaction had failed before. The marker row's statement fails too, and reports that with its blame.
-            Decision::RolledBack(BranchFailure { cause: RollbackCause::OtherRole { .. }, .. }) => Ok(()),
-            _ => Err(with_causes(&*error)),
-        }
+        self.run(Step::Commit, &[sql.to_owned()], false).await
     }
 
+    /// The server judges whether an error proves a rollback (P241).
     async fn commit(mut self: Box<Self>) -> Decision {
-        if let Err(error) = self.branch.execute(&self.end.mark).await {
-            self.branch.roll_back().await;
-            return (self.end.classify)(&self.end.resource, &error);
+        let script = Arc::clone(&self.scripted.script);
+        if let Err(error) = self.run(Step::Commit, &script.commit, true).await {
+            JoinedBranch::roll_back(*self).await;
+            return Decision::Uncertain { error: Some(error) };
         }
-        match self.branch.commit().await {
-            Ok(()) => Decision::Committed,
-            Err(error) => Decision::Uncertain { error: Some(with_causes(&*error)) },
-        }
+        self.release();
+        Decision::Committed
     }
 
     async fn roll_back(self: Box<Self>) {
-        self.branch.roll_back().await;
+        JoinedBranch::roll_back(*self).await;
     }
 }

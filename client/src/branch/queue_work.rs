@@ -39,6 +39,8 @@ pub(crate) struct QueueWork {
     pub has_met_outage: bool,
     /// A request has named a queue that does not exist.
     pub has_met_missing: bool,
+    /// The error of the first send or move that has failed. It fails the commit, and leaves the blame of a rollback alone (P246).
+    pub refused_send: Option<Box<SendError>>,
     /// Set while the calls of a worker's group run.
     pub group: Option<Box<SendBuffer>>,
 }
@@ -55,6 +57,7 @@ impl QueueWork {
             no_message: v1::NoMessage::default(),
             has_met_outage: false,
             has_met_missing: false,
+            refused_send: None,
             group: None,
         }
     }
@@ -134,7 +137,15 @@ impl QueueWork {
         Ok(received)
     }
 
-    pub async fn send_all(&mut self, mut messages: Result<Outgoing, SendError>) -> Result<Sent, SendError> {
+    pub async fn send_all(&mut self, messages: Result<Outgoing, SendError>) -> Result<Sent, SendError> {
+        self.try_send_all(messages).await.inspect_err(|error| self.note_refused_send(error))
+    }
+
+    fn note_refused_send(&mut self, error: &SendError) {
+        self.refused_send.get_or_insert_with(|| Box::new(error.clone()));
+    }
+
+    pub async fn try_send_all(&mut self, mut messages: Result<Outgoing, SendError>) -> Result<Sent, SendError> {
         if self.failure().is_none()
             && let (Some(buffer), Ok(messages)) = (&mut self.group, &mut messages)
             && let Some(sent) = messages.move_to(buffer)
@@ -194,6 +205,15 @@ impl QueueWork {
     pub async fn reply(
         &mut self,
         request: &Received,
+        message: Message,
+        options: &SendOptions,
+    ) -> Result<Option<MessageId>, SendError> {
+        self.try_reply(request, message, options).await.inspect_err(|error| self.note_refused_send(error))
+    }
+
+    async fn try_reply(
+        &mut self,
+        request: &Received,
         mut message: Message,
         options: &SendOptions,
     ) -> Result<Option<MessageId>, SendError> {
@@ -226,7 +246,9 @@ impl QueueWork {
 
     /// A message that was received here moves with the commit: to another queue, or to the dead letters.
     pub async fn move_received(&mut self, received: &Received, to: v1::move_message::To) -> Result<(), SendError> {
-        self.ask_done("a move", self.move_request(received, to)).await
+        self.ask_done("a move", self.move_request(received, to))
+            .await
+            .inspect_err(|error| self.note_refused_send(error))
     }
 
     /// Sends all requests before it waits for a response. After a failure, some messages may be marked to move, so the

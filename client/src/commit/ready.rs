@@ -49,10 +49,8 @@ impl Ending {
             // If it cannot be ended, the coordinator rolls it back, if it still exists.
             Branch::Queues(branch) => branch.end().await.map(|branch| Ready::Ended(Branch::Queues(Box::new(branch)))),
             Branch::Participant => Ok(Ready::Ended(branch)),
-            Branch::Joined(mut joined, kind) => match joined.end.take() {
-                Some(end) => joined.finish(end, is_early).await.map(Ready::Database),
-                None => Ok(Ready::Ended(Branch::Joined(joined, kind))),
-            },
+            Branch::Joined(joined) if joined.scripted.is_followed => Ok(Ready::Ended(Branch::Joined(joined))),
+            Branch::Joined(joined) => joined.finish().await.map(Ready::Database),
             Branch::Database(mut branch) => {
                 // Without any statement so far, nobody knows yet whether the work there could begin.
                 if let Err(error) = branch.begun().await {

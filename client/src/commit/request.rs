@@ -4,7 +4,7 @@ use std::pin::Pin;
 
 use futures_util::FutureExt;
 use futures_util::future::{MaybeDone, maybe_done};
-use handfast_protocol::{GlobalId, NameError, Resource, is_msmq_name};
+use handfast_protocol::{GlobalId, Resource, is_msmq_name};
 use handfast_wire::v1;
 
 use crate::error::RequestError;
@@ -52,8 +52,8 @@ impl CommitRequest {
 pub struct LastSends {
     messages: Vec<(String, Message)>,
     keys: Vec<Option<String>>,
-    /// The first name that was refused. The commit reports it.
-    refused: Option<Box<NameError>>,
+    /// The first name or send that was refused. The commit reports it.
+    refused: Option<Box<SendError>>,
     /// The sends of a group, which has no others.
     buffered: Vec<v1::NewMessage>,
 }
@@ -63,6 +63,10 @@ impl LastSends {
         LastSends { buffered, ..LastSends::default() }
     }
 
+    pub fn after(self, refusal: Option<Box<SendError>>) -> LastSends {
+        LastSends { refused: refusal.or(self.refused), ..self }
+    }
+
     pub fn is_empty(&self) -> bool {
         self.messages.is_empty() && self.refused.is_none() && self.buffered.is_empty()
     }
@@ -70,7 +74,7 @@ impl LastSends {
     pub fn into_outgoing(self) -> Result<Outgoing, SendError> {
         let LastSends { messages, keys, refused, buffered } = self;
         if let Some(error) = refused {
-            return Err(RequestError::Name(error).into());
+            return Err(*error);
         }
         if messages.is_empty() {
             return Ok(Outgoing::of_checked(buffered));
@@ -84,7 +88,9 @@ impl LastSends {
         }
         match queue_list(queue) {
             Ok(list) => list.queues().iter().for_each(|to| self.push_copy(to.as_str(), message.clone(), key.clone())),
-            Err(error) => self.refused = self.refused.take().or(Some(Box::new(error))),
+            Err(error) => {
+                self.refused = self.refused.take().or(Some(Box::new(RequestError::Name(Box::new(error)).into())))
+            }
         }
     }
 

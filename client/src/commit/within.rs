@@ -24,6 +24,7 @@ pub(crate) struct Within {
     pub kind: Option<ResourceKind>,
     /// The statement that shows whether the program's connection works.
     pub probe: String,
+    pub script: Box<v1::Script>,
     pub outage_errors: Vec<String>,
     /// The database, if only the closing SQL can find its marker absent.
     pub needs_closing: Option<Box<Resource>>,

@@ -1,6 +1,7 @@
 //! The client's calls for transactions whose database the application commits (P127).
 
 use futures_util::future::BoxFuture;
+use handfast_db::RollbackCause;
 use handfast_protocol::GlobalId;
 use handfast_wire::v1;
 
@@ -9,16 +10,26 @@ use crate::handfast::Handfast;
 use crate::session::Ask;
 use crate::transaction::Transaction;
 use crate::transaction::within::{SqlError, WithinError};
+use crate::worker::signals::HANDLING;
+
+const NOT_JOINED: &str = "the handler has not joined this database, so its rows would commit apart from its message; \
+                          use tx.join and tx.send";
 
 impl Handfast {
     /// Begins a transaction, and calls [`Transaction::within`]. After [`Transaction::prepare`] you may drop it: its
     /// messages are sent if the database's transaction commits.
+    ///
+    /// It fails in a handler that has not joined `resource`, because those rows would repeat with the message. A long job
+    /// that wants this calls [`Self::begin`] and [`Transaction::within`].
     pub async fn within<D: ?Sized, T, E: Into<SqlError>>(
         &self,
         resource: &str,
         database: &mut D,
         execute: impl for<'a> FnMut(&'a mut D, &'a str) -> BoxFuture<'a, Result<T, E>>,
     ) -> Result<Transaction, WithinError> {
+        if HANDLING.try_with(|signals| !signals.has_joined(resource)).unwrap_or(false) {
+            return Err(WithinError::RollbackOnly(RollbackCause::OtherRole { text: NOT_JOINED }));
+        }
         let mut transaction = self.begin().await?;
         transaction.within(resource, database, execute).await?;
         Ok(transaction)

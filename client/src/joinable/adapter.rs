@@ -8,7 +8,7 @@ use handfast_db::with_causes;
 
 use super::{JoinRequest, Joinable};
 use crate::EnlistError;
-use crate::branch::joined::{JoinedBranch, OpenTransaction};
+use crate::branch::joined::OpenTransaction;
 use crate::error::{HandlerError, HandlerResult};
 
 /// Tells [`Transaction::join`](crate::Transaction::join) how to use a library such as Diesel or SeaORM. Implement it
@@ -34,12 +34,7 @@ impl<A: DatabaseAdapter> Joinable for A {
     type Connection = A::Transaction;
 
     fn join<'a>(&'a self, JoinRequest { tx, name, .. }: JoinRequest<'a>) -> BoxFuture<'a, Result<(), EnlistError>> {
-        Box::pin(async move {
-            let runtime = tx.runtime().clone();
-            let opening = tx.enlist_pool_within(name).await?;
-            let begin = async { Ok(JoinedBranch::new(Adapted::<A>(self.begin().await?), runtime)) };
-            tx.begin_pool_within(name, opening, begin).await
-        })
+        Box::pin(async move { tx.follow_pool(name, async { Ok(Adapted::<A>(self.begin().await?)) }).await })
     }
 }
 

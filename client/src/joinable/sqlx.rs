@@ -3,6 +3,7 @@
 use std::any::Any;
 use std::error::Error;
 use std::sync::Arc;
+use std::time::Instant;
 
 use async_trait::async_trait;
 use futures_util::future::{BoxFuture, FutureExt};
@@ -16,43 +17,80 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use crate::branch::joined::{JoinedBranch, OpenTransaction};
+use super::JoinRequest;
+use crate::EnlistError;
+use crate::branch::joined::{JoinedBranch, OpenTransaction, Scripted};
 use crate::error::{HandlerError, HandlerResult};
 use crate::limits::ROLLBACK_AWAITED_FOR;
 
-/// A transaction of sqlx. The application's own `begin` on its connection therefore makes a savepoint.
-pub(super) struct Open<DB: Database> {
-    pub db: sqlx::Transaction<'static, DB>,
-    /// The statements that roll back an XA transaction.
-    pub undo: Vec<String>,
-    pub terminate: Option<Terminate<DB>>,
+/// How a second connection ends a session. sqlx cannot close the socket of a connection that the application holds.
+pub(super) struct Sessions<DB: Database> {
+    /// A query for the session's name.
+    pub identify: &'static str,
+    pub read: fn(&DB::Row) -> sqlx::Result<String>,
+    /// Gets the session's name, and the time at which that was read.
+    pub kill: for<'c> fn(&'c mut DB::Connection, String, Instant) -> BoxFuture<'c, sqlx::Result<()>>,
 }
 
-/// The pool's address, and the function that ends the session from a second connection.
-pub(super) struct Terminate<DB: Database>(pub Arc<<DB::Connection as Connection>::Options>, pub Arc<Kill<DB>>);
+/// A transaction of sqlx. The application's own `begin` on its connection therefore makes a savepoint.
+struct Open<DB: Database> {
+    db: sqlx::Transaction<'static, DB>,
+    options: Arc<<DB::Connection as Connection>::Options>,
+    session: Option<(&'static Sessions<DB>, String, Instant)>,
+    /// The database refuses the library's `ROLLBACK`.
+    is_xa: bool,
+}
 
-type Kill<DB> =
-    dyn for<'c> Fn(&'c mut <DB as Database>::Connection) -> BoxFuture<'c, sqlx::Result<()>> + Send + Sync + 'static;
-
-/// Begins in a task of its own. A cancelled `begin` of sqlx can return its connection with the transaction open.
-pub(super) async fn begin<DB: Database>(
-    runtime: &Handle,
+pub(super) async fn join<DB: Database>(
     pool: &Pool<DB>,
-    (sql, undo): (String, Vec<String>),
+    JoinRequest { tx, name, isolation }: JoinRequest<'_>,
+    names: (&'static str, &'static str),
+    sessions: Option<&'static Sessions<DB>>,
+) -> Result<(), EnlistError>
+where
+    for<'c> &'c mut DB::Connection: Executor<'c, Database = DB>,
+{
+    let (pool, runtime) = (pool.clone(), tx.runtime().clone());
+    // A cancelled `begin` of sqlx can return its connection with the transaction open, so it gets a task of its own.
+    let begin = move |scripted| {
+        let (mut give, take) = oneshot::channel();
+        runtime.clone().spawn(async move {
+            let acquired = tokio::select! {
+                acquired = pool.acquire() => acquired,
+                () = give.closed() => return,
+            };
+            let opened = async { open(acquired?, pool.connect_options(), scripted, sessions, runtime).await };
+            give.send(opened.await).ok();
+        });
+        async move { take.await? }
+    };
+    tx.join_pool(name, names, isolation, begin).await
+}
+
+async fn open<DB: Database>(
+    mut connection: sqlx::pool::PoolConnection<DB>,
+    options: Arc<<DB::Connection as Connection>::Options>,
+    scripted: Scripted,
+    sessions: Option<&'static Sessions<DB>>,
+    runtime: Handle,
 ) -> Result<JoinedBranch, HandlerError>
 where
     for<'c> &'c mut DB::Connection: Executor<'c, Database = DB>,
 {
-    let (pool, handle, (mut give, take)) = (pool.clone(), runtime.clone(), oneshot::channel());
-    runtime.spawn(async move {
-        let acquired = tokio::select! {
-            acquired = pool.acquire() => acquired,
-            () = give.closed() => return,
-        };
-        let begun = async { sqlx::Transaction::begin(acquired?, Some(AssertSqlSafe(sql).into_sql_str())).await };
-        give.send(begun.await.map(|db| JoinedBranch::new(Open { db, undo, terminate: None }, handle))).ok();
-    });
-    Ok(take.await??)
+    let script = Arc::clone(&scripted.script);
+    for sql in &script.settings {
+        run::<DB>(&mut connection, sql).await.ok();
+    }
+    let db = sqlx::Transaction::begin(connection, Some(AssertSqlSafe(script.begin.join("; ")).into_sql_str())).await?;
+    let mut branch = JoinedBranch::new(Open { db, options, session: None, is_xa: script.xa }, scripted, runtime);
+    let open: &mut Open<DB> = (branch.open() as &mut dyn Any).downcast_mut().expect("it was made above");
+    let identify = sessions.map(|sessions| sessions.identify.to_owned());
+    let sql = script.open.iter().chain(&script.mark).cloned().chain(identify).collect::<Vec<_>>().join("; ");
+    let rows = (&mut *open.db).fetch_all(raw_sql(AssertSqlSafe(sql))).await?;
+    if let Some((sessions, row)) = sessions.zip(rows.last()) {
+        open.session = Some((sessions, (sessions.read)(row)?, Instant::now()));
+    }
+    Ok(branch)
 }
 
 pub(super) fn run<'c, DB: Database>(db: &'c mut DB::Connection, sql: &str) -> BoxFuture<'c, sqlx::Result<()>>
@@ -60,15 +98,6 @@ where
     &'c mut DB::Connection: Executor<'c, Database = DB>,
 {
     db.execute(raw_sql(AssertSqlSafe(sql.to_owned()))).map(|result| result.map(drop)).boxed()
-}
-
-impl<DB: Database> Open<DB>
-where
-    for<'c> &'c mut DB::Connection: Executor<'c, Database = DB>,
-{
-    pub fn of(branch: &mut JoinedBranch) -> &mut Open<DB> {
-        (branch.open() as &mut dyn Any).downcast_mut().expect("`begin` has made this branch")
-    }
 }
 
 #[async_trait]
@@ -84,19 +113,23 @@ where
         Ok(run::<DB>(&mut self.db, sql).await?)
     }
 
+    /// sqlx keeps its own record of the transaction, so it gets an empty one to roll back.
+    async fn execute_all(&mut self, statements: &[String], is_end: bool) -> HandlerResult {
+        self.execute(&(statements.join("; ") + if is_end { "; BEGIN" } else { "" })).await
+    }
+
     /// If the future of a nested `begin` is dropped, sqlx also rolls back the level above it. XA refuses that.
     fn has_ended(&self) -> bool {
-        self.undo.is_empty() && !self.db.is_in_transaction()
+        !self.is_xa && !self.db.is_in_transaction()
     }
 
     /// It takes no connection of the pool, which may have none left.
     fn cut_off(&self) -> Option<CutOff> {
-        let Terminate(options, kill) = self.terminate.as_ref()?;
-        let (options, kill) = (Arc::clone(options), Arc::clone(kill));
+        let ((sessions, session, seen), options) = (self.session.clone()?, Arc::clone(&self.options));
         Some(Box::pin(async move {
             let terminating = async {
                 let mut second = options.connect().await?;
-                kill(&mut second).await?;
+                (sessions.kill)(&mut second, session, seen).await?;
                 second.close().await
             };
             let ended = timeout(DATABASE_CONNECT_WITHIN, Box::pin(terminating)).await;
@@ -106,27 +139,31 @@ where
         }))
     }
 
-    async fn commit(self: Box<Self>) -> HandlerResult {
-        Ok(self.db.commit().await?)
-    }
-
-    async fn roll_back(mut self: Box<Self>) {
-        // A statement whose future was dropped still runs, and the rollback would wait behind it.
+    async fn interrupt(&mut self) {
         if timeout(ROLLBACK_AWAITED_FOR, self.db.ping()).await.is_err()
             && let Some(cut_off) = self.cut_off()
         {
             cut_off.await;
         }
-        for sql in &self.undo {
-            run::<DB>(&mut self.db, sql).await.ok();
+    }
+
+    async fn commit(self: Box<Self>) -> HandlerResult {
+        Ok(self.db.commit().await?)
+    }
+
+    /// The pool closes a connection whose rollback fails.
+    async fn roll_back(mut self: Box<Self>) {
+        // Without a record of a transaction, sqlx would leave the empty one open.
+        if self.db.is_in_transaction() {
+            self.db.rollback().await.ok();
+        } else {
+            self.execute("ROLLBACK").await.ok();
         }
-        // The pool closes a connection whose rollback fails.
-        self.db.rollback().await.ok();
     }
 }
 
 /// Returns the database's response, if `error` is one. A transparent wrapper shows only the source of a `sqlx::Error`.
-pub(super) fn response<'e>(error: &'e (dyn Error + 'static)) -> Option<&'e (dyn DatabaseError + 'static)> {
+fn response<'e>(error: &'e (dyn Error + 'static)) -> Option<&'e (dyn DatabaseError + 'static)> {
     match error.downcast_ref::<sqlx::Error>() {
         Some(error) => error.as_database_error(),
         None => error.downcast_ref::<Box<dyn DatabaseError>>().map(Box::as_ref),

@@ -120,10 +120,10 @@ impl Transaction {
         in_doubt.runtime().spawn(ending.abandon(blame)).await.unwrap_or(Ok(AppliedBlame::default()))
     }
 
-    fn queue_work(&self) -> impl Iterator<Item = &QueueWork> {
+    pub(super) fn queue_work(&self) -> impl Iterator<Item = &QueueWork> {
         let others = self.branches.values().filter_map(|branch| match branch {
             Branch::Queues(branch) => Some(&branch.work),
-            Branch::Database(_) | Branch::Joined(..) | Branch::Participant => None,
+            Branch::Database(_) | Branch::Joined(_) | Branch::Participant => None,
         });
         std::iter::once(&self.own).chain(others)
     }
@@ -181,7 +181,13 @@ impl Drop for Transaction {
         let is_doubtful = failure.as_ref().is_some_and(|failure| failure.pending_refusal().is_some());
         let blame = failure.as_ref().map(|failure| failure.blame.clone()).unwrap_or_default();
         let is_uncertain = self.joining.is_some() || is_doubtful;
-        if self.commit_request.is_some() || is_uncertain && blame != Blame::None {
+        // Only the rollback at MariaDB or MySQL shows whether rows remain (P244).
+        let may_leave_rows = self.branches.values().any(|branch| branch.kind().to_string().starts_with("mysql"));
+        if self.commit_request.is_some()
+            || self.has_early_marker
+            || may_leave_rows
+            || is_uncertain && blame != Blame::None
+        {
             // It is not certain yet whether the database decides, or whether the messages are to blame.
             match unknown {
                 Some(unknown) => drop(runtime.spawn(self.ending().abandon(unknown))),

@@ -1,11 +1,13 @@
 //! Reads the codes of database errors, which a rollback reports so that the server can decide the blame (P170).
 
 use std::error::Error;
+use std::io;
 
 use handfast_protocol::ResourceKind;
 use handfast_protocol::limits::{CAUSES_MAX, ERROR_TEXT_BYTES_MAX};
 use handfast_wire::v1::DatabaseError;
 use handfast_wire::v1::database_error::Condition;
+use tokio::time::error::Elapsed;
 
 use super::Transaction;
 use crate::branch::Branch;
@@ -14,23 +16,39 @@ impl Transaction {
     /// The database errors among an error and its sources, each with the transaction's first database of its kind.
     pub(super) fn causes_of(&self, error: &(dyn Error + 'static)) -> Vec<DatabaseError> {
         let joined =
-            self.branches.iter().filter(|(_, branch)| matches!(branch, Branch::Database(_) | Branch::Joined(..)));
+            self.branches.iter().filter(|(_, branch)| matches!(branch, Branch::Database(_) | Branch::Joined(_)));
         let within = self.within.iter().map(|within| (&within.resource, within.kind));
         let databases = Vec::from_iter(within.chain(joined.map(|(name, branch)| (name, Some(branch.kind())))));
         // The error of a failed join is not that of a database outside the transaction.
         if databases.is_empty() && self.failure().is_some() {
             return Vec::new();
         }
-        let message_bytes = if self.hides_errors { 0 } else { ERROR_TEXT_BYTES_MAX };
         causes(error)
             .take(CAUSES_MAX)
-            .map(|mut cause| {
-                cause.message.truncate(cause.message.floor_char_boundary(message_bytes));
+            .map(|cause| {
+                let cause = reported_text(cause, self.hides_errors);
                 let own = databases.iter().find(|(_, kind)| kind.is_none_or(|kind| may_be_from(kind, &cause)));
                 DatabaseError { resource: own.map(|(name, _)| name.to_string()).unwrap_or_default(), ..cause }
             })
             .collect()
     }
+}
+
+/// Shortens the error's text. If that may quote an encrypted message, only a word of the script remains (S24).
+pub(crate) fn reported_text(mut cause: DatabaseError, withheld: bool) -> DatabaseError {
+    if withheld {
+        let rest = cause.message.find("handfast_").map_or("", |start| &cause.message[start..]);
+        cause.message = rest.chars().take_while(|c| c.is_ascii_lowercase() || *c == '_').collect();
+    }
+    cause.message.truncate(cause.message.floor_char_boundary(ERROR_TEXT_BYTES_MAX));
+    DatabaseError { withheld, ..cause }
+}
+
+pub(crate) fn is_timeout(error: &(dyn Error + 'static)) -> bool {
+    std::iter::successors(Some(error), |error| (*error).source()).any(|error| {
+        error.is::<Elapsed>()
+            || error.downcast_ref::<io::Error>().is_some_and(|error| error.kind() == io::ErrorKind::TimedOut)
+    })
 }
 
 /// Diesel's errors have PostgreSQL's codes at any database, but no routine.
@@ -41,7 +59,7 @@ fn may_be_from(kind: ResourceKind, cause: &DatabaseError) -> bool {
 
 /// A boxed `anyhow::Error` and `#[error(transparent)]` hide the type of the error that they wrap, but show its texts and
 /// its source.
-pub(super) fn causes(error: &(dyn Error + 'static)) -> impl Iterator<Item = DatabaseError> {
+pub(crate) fn causes(error: &(dyn Error + 'static)) -> impl Iterator<Item = DatabaseError> {
     std::iter::successors(Some(error), |error| (*error).source()).filter_map(|error| {
         let typed = of_own_driver(error);
         #[cfg(feature = "sqlx")]

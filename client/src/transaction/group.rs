@@ -49,7 +49,7 @@ impl Transaction {
             let Some(sql) = limit_lock_waits_sql(branch.kind()) else { continue };
             match branch {
                 Branch::Database(branch) => branch.change(sql).await.map(drop).map_err(|stopped| stopped.error)?,
-                Branch::Joined(branch, _) => branch.execute(sql).await?,
+                Branch::Joined(branch) => branch.execute(sql).await?,
                 Branch::Queues(_) | Branch::Participant => continue,
             }
             is_limited = true;

@@ -56,7 +56,7 @@ impl Transaction {
 
     /// Sends the messages of [`Self::send_with_commit`] without waiting for the commit.
     pub(crate) async fn send_last_now(&mut self) -> Result<(), SendError> {
-        let sends = std::mem::take(&mut self.last_sends);
+        let sends = self.take_last_sends();
         if sends.is_empty() {
             return Ok(());
         }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use handfast_db::{DatabaseBranch, Joining};
 use handfast_drivers::databases::{self, NoDriver};
 use handfast_protocol::{Resource, ResourceKind, ResourceName};
+use handfast_wire::v1;
 use tokio::time::Instant;
 
 use super::{Transaction, resource_name};
@@ -109,7 +110,7 @@ impl Transaction {
 
     pub(super) async fn join_queues(&mut self, name: &ResourceName) -> Result<(), EnlistError> {
         self.own.refuse_in_group().map_err(EnlistError::RollbackOnly)?;
-        let Enlisted { resource, xid, .. } = self.enlist_now(name).await?;
+        let Enlisted { resource, xid, .. } = self.enlist_now(name, false).await?;
         let joined = match resource.kind {
             ResourceKind::Service => QueuesBranch::start(&self.pool, &resource, &xid, self.own.deadline()).await,
             kind => Err(other_kind(name.clone(), kind, "queues")),
@@ -119,7 +120,7 @@ impl Transaction {
 
     pub(super) async fn join_participant(&mut self, name: &ResourceName) -> Result<(), EnlistError> {
         self.own.refuse_in_group().map_err(EnlistError::RollbackOnly)?;
-        let joined = match self.enlist_now(name).await?.resource.kind {
+        let joined = match self.enlist_now(name, false).await?.resource.kind {
             ResourceKind::Participant => Ok(Branch::Participant),
             kind => Err(other_kind(name.clone(), kind, "enlist")),
         };
@@ -128,28 +129,49 @@ impl Transaction {
 
     /// A last resource joins with the request to commit, if it is known from before and no other resource has joined. Any other
     /// resource joins at once. Also returns [`Enlisted::probes`].
-    pub(super) async fn enlist_database(
-        &mut self,
-        name: &ResourceName,
-    ) -> Result<(Arc<Resource>, Vec<String>), EnlistError> {
+    async fn enlist_database(&mut self, name: &ResourceName) -> Result<(Arc<Resource>, Vec<String>), EnlistError> {
         // The transaction is delegated to this very database, whatever has been registered since.
         if let Some(delegated) = self.joining.clone().filter(|last| last.name == *name && self.is_delegated()) {
             return self.enter_join().map(|()| (delegated, Vec::new()));
         }
         let generation = self.own.session.generation();
-        if self.branches.is_empty()
-            && self.within.is_none()
-            && self.dependent().is_none()
-            && let Some(known) = self.pool.known_on(name, generation)
-        {
-            self.enter_join()?;
-            self.joining = Some(Arc::clone(&known));
+        if let Some(known) = self.join_with_commit(name)? {
             return Ok((known, Vec::new()));
         }
-        let Enlisted { resource, probes, .. } = self.enlist_now(name).await?;
+        let Enlisted { resource, probes, .. } = self.enlist_now(name, false).await?;
         self.pool.know(name, resource.kind.is_last_resource().then_some(&resource));
         self.pool.note_enlist(name, generation);
         Ok((resource, probes))
+    }
+
+    /// Like [`Self::enlist_database`], for a connection of the application's pool. Also returns the script, if the
+    /// resource has one.
+    pub(super) async fn enlist_scripted(
+        &mut self,
+        name: &ResourceName,
+    ) -> Result<(Arc<Resource>, Option<Arc<v1::Script>>), EnlistError> {
+        if let Some(script) = self.pool.script(name)
+            && let Some(known) = self.join_with_commit(name)?
+        {
+            return Ok((known, Some(script)));
+        }
+        let Enlisted { resource, script, .. } = self.enlist_now(name, true).await?;
+        if let Some(script) = script.as_ref().filter(|script| script.mark.is_empty() && !script.commit.is_empty()) {
+            self.pool.know(name, Some(&resource));
+            self.pool.know_script(name, script);
+        }
+        Ok((resource, script))
+    }
+
+    /// Returns the last resource `name` if it can join with the request to commit, which it then does.
+    fn join_with_commit(&mut self, name: &ResourceName) -> Result<Option<Arc<Resource>>, EnlistError> {
+        let is_first = self.branches.is_empty() && self.within.is_none() && self.dependent().is_none();
+        let known = self.pool.known_on(name, self.own.session.generation()).filter(|_| is_first);
+        if known.is_some() {
+            self.enter_join()?;
+            self.joining.clone_from(&known);
+        }
+        Ok(known)
     }
 
     /// The resource `used` failed with `error`. If it was known from before, asks which resource is registered by this name now.
@@ -162,7 +184,7 @@ impl Transaction {
         if self.joining.take().is_none() {
             return Err(error);
         }
-        match self.ask_enlist(&used.name).await {
+        match self.ask_enlist(&used.name, false).await {
             Ok(Enlisted { resource, .. }) if resource != *used => {
                 self.pool.know(&used.name, resource.kind.is_last_resource().then_some(&resource));
                 Ok(resource)
@@ -173,17 +195,17 @@ impl Transaction {
 
     /// Enlists the resource at the coordinator. The coordinator validates each resource against the earlier ones, so a
     /// deferred last resource is enlisted first.
-    async fn enlist_now(&mut self, name: &ResourceName) -> Result<Enlisted, EnlistError> {
+    async fn enlist_now(&mut self, name: &ResourceName, script: bool) -> Result<Enlisted, EnlistError> {
         self.enter_join()?;
         if let Some(known) = self.joining.clone() {
-            let Enlisted { resource, .. } = self.ask_enlist(&known.name).await?;
+            let Enlisted { resource, .. } = self.ask_enlist(&known.name, false).await?;
             if resource != known {
                 let name = known.name.clone();
                 self.joined(&name, Err(EnlistError::OtherResource { resource: name.clone() }))?;
             }
             self.joining = None;
         }
-        self.ask_enlist(name).await
+        self.ask_enlist(name, script).await
     }
 
     fn enter_join(&mut self) -> Result<(), EnlistError> {
@@ -196,8 +218,8 @@ impl Transaction {
         self.own.enter(JOINING).map_err(EnlistError::RollbackOnly)
     }
 
-    async fn ask_enlist(&mut self, name: &ResourceName) -> Result<Enlisted, EnlistError> {
-        let enlisted = Enlisted::ask(&self.own.session, self.id, self.role.number(), name).await;
+    async fn ask_enlist(&mut self, name: &ResourceName, script: bool) -> Result<Enlisted, EnlistError> {
+        let enlisted = Enlisted::ask(&self.own.session, self.id, self.role.number(), name, script).await;
         enlisted.map_err(|error| {
             self.own.leave();
             self.own.has_met_outage |= error.is_retryable();
@@ -214,6 +236,7 @@ impl Transaction {
         joined: Result<Branch, EnlistError>,
     ) -> Result<(), EnlistError> {
         let branch = self.used(name, joined)?;
+        self.signals.iter().for_each(|signals| signals.note_joined(name));
         self.branches.insert(name.clone(), branch);
         Ok(())
     }

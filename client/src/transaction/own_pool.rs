@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use handfast_db::JoinError;
-use handfast_protocol::{Resource, ResourceKind, ResourceName};
+use handfast_protocol::{Resource, ResourceName};
+use handfast_wire::v1;
+use handfast_wire::v1::database_error::Step;
 use tokio::runtime::Handle;
 use tokio::time::timeout;
 
@@ -11,8 +12,11 @@ use super::join::other_kind;
 use super::{Transaction, resource_name};
 use crate::branch::Branch;
 use crate::branch::enlist::{EnlistError, not_enlisted};
-use crate::branch::joined::{Isolation, JoinedBranch};
+use crate::branch::joined::{Isolation, JoinedBranch, Scripted};
+use crate::branch::script::filled;
+use crate::error::HandlerError;
 use crate::joinable::{JoinRequest, Joinable, JoinableIsolated};
+use crate::session::{Answer, Ask};
 
 impl Transaction {
     /// Returns this transaction's connection to the registered database `name`. The first call takes it from `pool`,
@@ -49,14 +53,14 @@ impl Transaction {
             let joined = pool.join(JoinRequest { tx: self, name: &name, isolation }).await;
             // As with `Handler::join`, a database that is not registered yet counts against no message.
             joined.inspect_err(|error| self.own.fail(not_enlisted(&name, error)))?;
-            if let Some(Branch::Joined(branch, _)) = self.branches.get_mut(&name) {
+            if let Some(Branch::Joined(branch)) = self.branches.get_mut(&name) {
                 branch.isolation = isolation;
             }
             self.start_timer(&name);
         }
         self.timed_out().map_or(Ok(()), |failure| Err(EnlistError::RollbackOnly(failure.cause)))?;
         match self.branches.get_mut(&name) {
-            Some(Branch::Joined(branch, _)) if isolation.is_none() || isolation == branch.isolation => {
+            Some(Branch::Joined(branch)) if isolation.is_none() || isolation == branch.isolation => {
                 branch.open().connection().downcast_mut()
             }
             _ => None,
@@ -68,23 +72,41 @@ impl Transaction {
         self.own.session.runtime()
     }
 
-    /// Enlists a database of one of these kinds, whose marker row the client inserts last. `begin` gets the resource
-    /// and its probes.
-    #[cfg_attr(not(any(feature = "sqlx-mysql", feature = "sqlx-postgres")), expect(dead_code))]
-    pub(crate) async fn join_pool<F: Future<Output = Result<JoinedBranch, JoinError>>>(
+    /// Enlists a database of the product `database`, and lets `begin` run the first lists of its script.
+    #[cfg_attr(not(feature = "sqlx"), expect(dead_code))]
+    pub(crate) async fn join_pool<F: Future<Output = Result<JoinedBranch, HandlerError>>>(
         &mut self,
         name: &ResourceName,
-        (kinds, asked): (&[ResourceKind], &'static str),
-        begin: impl FnOnce(Arc<Resource>, Vec<String>) -> F,
+        (database, asked): (&str, &'static str),
+        isolation: Option<Isolation>,
+        begin: impl FnOnce(Scripted) -> F,
     ) -> Result<(), EnlistError> {
-        let (resource, probes) = self.enlist_database(name).await?;
-        let joined = if kinds.contains(&resource.kind) {
-            let within = self.own.patience();
-            let begun = timeout(within, begin(Arc::clone(&resource), probes)).await;
-            begun.unwrap_or(Err(JoinError::TimedOut { within })).map_err(|error| EnlistError::at(&resource, error))
-        } else {
-            Err(other_kind(name.clone(), resource.kind, asked))
+        let (resource, script) = self.enlist_scripted(name).await?;
+        let Some(script) = script.filter(|_| resource.kind.to_string().starts_with(database)) else {
+            return self.joined(name, Err(other_kind(name.clone(), resource.kind, asked)));
         };
-        self.joined(name, joined.map(|branch| Branch::Joined(Box::new(branch), resource.kind)))
+        self.has_early_marker |= !script.mark.is_empty();
+        let script = Arc::new(filled(&script, self.id, self.time_left(), isolation));
+        let (errors, within) = (self.script_errors.clone(), self.own.patience());
+        let scripted = Scripted { resource: Arc::clone(&resource), script, errors, is_followed: false };
+        let joined = match timeout(within, begin(scripted)).await {
+            Ok(Ok(branch)) => Ok(Branch::Joined(Box::new(branch))),
+            Ok(Err(cause)) => Err(self.not_opened(&resource, cause).await),
+            Err(_) => Err(EnlistError::TimedOut { resource: name.clone(), within }),
+        };
+        self.joined(name, joined)
+    }
+
+    /// Asks the server whether a retry can help.
+    async fn not_opened(&mut self, resource: &Resource, cause: HandlerError) -> EnlistError {
+        self.script_errors.note(resource, Step::Open, &*cause);
+        let blame = Some(self.script_errors.add_to(v1::Blame::outage(String::new()), false));
+        let resource = resource.name.clone();
+        match self.own.session.send_request(Ask::Classify(v1::Classify { blame })).await {
+            Ok(Answer::Outcome(v1::TransactionOutcome { retryable: false, advice, .. })) if !advice.is_empty() => {
+                EnlistError::Unsuitable { resource, cause, advice }
+            }
+            _ => EnlistError::Database { resource, cause },
+        }
     }
 }

@@ -33,7 +33,7 @@ impl Transaction {
         let is_delegated = self.is_delegated();
         let cut_off = match self.branches.get_mut(resource).filter(|_| !is_delegated) {
             Some(Branch::Database(branch)) => branch.cut_off(),
-            Some(Branch::Joined(branch, _)) => branch.open().cut_off(),
+            Some(Branch::Joined(branch)) => branch.open().cut_off(),
             _ => None,
         };
         let Some(cut_off) = cut_off else { return };

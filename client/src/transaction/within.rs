@@ -4,16 +4,16 @@
 mod followed;
 
 use std::error::Error;
-use std::io;
+use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use handfast_db::{RollbackCause, with_causes};
 use handfast_drivers::databases;
 use handfast_protocol::{Blame, Resource, ResourceName};
 use handfast_wire::v1;
-use tokio::time::error::Elapsed;
 use tokio::time::timeout;
 
+use super::causes::is_timeout;
 use super::local_blame::has_listed_code;
 use super::{Transaction, resource_name};
 use crate::branch::enlist::{Enlisted, not_enlisted};
@@ -22,6 +22,7 @@ use crate::commit::request::{CommitRequest, last_sends};
 use crate::commit::within::Within;
 use crate::error::{Cause, RefusalCode, Refused, RequestError, Unreadable};
 use crate::limits::COMMIT_ANSWERED_WITHIN;
+use crate::receive::millis;
 use crate::session::{Answer, Ask, expect_response};
 
 /// The SQLSTATE of the closing SQL without a marker row.
@@ -60,7 +61,7 @@ impl Transaction {
         database: &mut D,
         mut execute: impl for<'a> FnMut(&'a mut D, &'a str) -> BoxFuture<'a, Result<T, E>>,
     ) -> Result<(), WithinError> {
-        let sql = self.opening_sql(resource).await?;
+        let sql = self.opening_sql(resource, None).await?;
         self.run_opening_sql(sql, database, &mut execute).await
     }
 
@@ -71,6 +72,9 @@ impl Transaction {
         execute: &mut impl for<'a> FnMut(&'a mut D, &'a str) -> BoxFuture<'a, Result<T, E>>,
     ) -> Result<(), WithinError> {
         self.own.enter("within").map_err(WithinError::RollbackOnly)?;
+        for setting in self.within_script().settings {
+            execute(database, &setting).await.ok();
+        }
         let result = run(sql, database, execute).await;
         self.own.leave();
         let within = self.within.as_mut().expect("it has enlisted");
@@ -148,13 +152,13 @@ impl Transaction {
         }
     }
 
-    /// The server's part of [`Self::within`]. Used by the HTTP API.
+    /// The server's part of [`Self::within`]. A worker gives the `limit` of its transaction (P243). Used by the HTTP API.
     #[doc(hidden)]
-    pub async fn opening_sql(&mut self, resource: &str) -> Result<Vec<String>, WithinError> {
+    pub async fn opening_sql(&mut self, resource: &str, limit: Option<Duration>) -> Result<Vec<String>, WithinError> {
         self.own.refuse_in_group().map_err(WithinError::RollbackOnly)?;
         let resource = resource_name(&self.own.session, resource)?;
         self.enter_within().map_err(WithinError::RollbackOnly)?;
-        let enlisted = self.enlist_within(&resource).await;
+        let enlisted = self.enlist_within(&resource, limit).await;
         self.own.leave();
         Ok(self.note_within(resource, enlisted, true)?)
     }
@@ -177,7 +181,7 @@ impl Transaction {
         mut enlisted: Result<v1::Enlisted, RequestError>,
         needs_prepare: bool,
     ) -> Result<Vec<String>, RequestError> {
-        self.signals.iter().for_each(|signals| signals.note_within());
+        self.signals.iter().for_each(|signals| signals.note_within(&resource));
         if let Err(error) = &enlisted {
             self.own.fail(not_enlisted(&resource, error));
         }
@@ -190,10 +194,8 @@ impl Transaction {
             resource,
             kind: enlisted.as_ref().ok().and_then(|it| it.resource.as_ref()?.kind.parse().ok()),
             probe,
-            outage_errors: enlisted
-                .as_mut()
-                .map(|enlisted| std::mem::take(&mut enlisted.outage_errors))
-                .unwrap_or_default(),
+            script: enlisted.as_mut().ok().and_then(|enlisted| enlisted.script.take()).unwrap_or_default(),
+            outage_errors: enlisted.as_mut().map(|it| std::mem::take(&mut it.outage_errors)).unwrap_or_default(),
             needs_closing,
             may_be_absent: false,
             is_open: false,
@@ -210,6 +212,12 @@ impl Transaction {
         self.within.as_ref().map_or("", |within| &within.probe)
     }
 
+    /// The settings for the database of [`Self::within`], and what ends a worker's transaction. Used by the HTTP API.
+    #[doc(hidden)]
+    pub fn within_script(&self) -> v1::Script {
+        self.within.as_ref().map(|within| (*within.script).clone()).unwrap_or_default()
+    }
+
     /// The errors of the database of [`Self::within`] that are outages. Used by the HTTP API.
     #[doc(hidden)]
     pub fn outage_errors(&self) -> &[String] {
@@ -223,20 +231,20 @@ impl Transaction {
         databases::of(resource.kind)?.absence_sql(resource, self.id)
     }
 
-    pub(super) async fn enlist_within(&mut self, resource: &ResourceName) -> Result<v1::Enlisted, RequestError> {
+    pub(super) async fn enlist_within(
+        &mut self,
+        resource: &ResourceName,
+        limit: Option<Duration>,
+    ) -> Result<v1::Enlisted, RequestError> {
         let (session, dependent) = (&self.own.session, self.role.number());
         // The coordinator must know of another last resource in order to refuse this one.
         if let Some(joining) = self.joining.take() {
-            Enlisted::ask(session, self.id, dependent, &joining.name).await?;
+            Enlisted::ask(session, self.id, dependent, &joining.name, false).await?;
         }
         let marker = v1::enlist::Marker::Within.into();
-        let ask = v1::Enlist {
-            gtrid: self.id.to_string(),
-            resource: resource.to_string(),
-            dependent,
-            marker,
-            ..v1::Enlist::default()
-        };
+        let (gtrid, resource) = (self.id.to_string(), resource.to_string());
+        let limit_ms = limit.map_or(0, |limit| millis(limit).max(1));
+        let ask = v1::Enlist { gtrid, resource, dependent, marker, anchor: None, script: true, limit_ms };
         expect_response!(session, session.send_request(Ask::Enlist(ask)).await?, Enlisted, "within")
     }
 
@@ -273,7 +281,7 @@ impl Transaction {
 
     async fn request_prepare(&mut self) -> Result<Vec<String>, WithinError> {
         let session = self.own.session.clone();
-        let sends = last_sends(&session, self.id, std::mem::take(&mut self.last_sends)).await;
+        let sends = last_sends(&session, self.id, self.take_last_sends()).await;
         let sends = sends.map_err(|error| WithinError::RollbackOnly(error.into()))?;
         let within = self.within.take();
         let mut ending = self.ending();
@@ -377,13 +385,6 @@ async fn works_without_marker<D: ?Sized, T, E: Into<SqlError>>(
 fn has_sqlstate(error: &WithinError, state: &str) -> bool {
     let WithinError::Sql { cause, .. } = error else { return false };
     format!("{cause:?}").split(|c: char| !c.is_ascii_hexdigit()).any(|code| code.trim_start_matches('E') == state)
-}
-
-fn is_timeout(error: &(dyn Error + 'static)) -> bool {
-    std::iter::successors(Some(error), |error| (*error).source()).any(|error| {
-        error.is::<Elapsed>()
-            || error.downcast_ref::<io::Error>().is_some_and(|error| error.kind() == io::ErrorKind::TimedOut)
-    })
 }
 
 async fn run<D: ?Sized, T, E: Into<SqlError>>(

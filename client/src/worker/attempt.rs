@@ -3,6 +3,7 @@
 use std::any::Any;
 use std::error::Error;
 use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -19,14 +20,15 @@ use super::hook::Hook;
 use super::policy::GroupSize;
 use super::progress::Attempt;
 use super::running::Claim;
-use super::signals::Signals;
+use super::signals::{HANDLING, Signals};
+use crate::commit::AppliedBlame;
 use crate::error::{HandlerError, HandlerResult};
 use crate::limits::HANDLER_GRACE;
 use crate::{NotCommitted, Received, Transaction};
 
 pub(super) struct Call<'a> {
     pub handler: &'a Handler,
-    pub signals: &'a Signals,
+    pub signals: &'a Arc<Signals>,
     /// It ends before the transaction does, so that a retry does not have to wait for it.
     pub claim: Claim<'a>,
     pub tx: Transaction,
@@ -46,6 +48,7 @@ impl Call<'_> {
         let result = self.tx.commit().await.into_result();
         let attempt = match &result {
             Ok(()) => Attempt::Committed(self.messages.len()),
+            Err(_) if self.signals.take_conflict() => Attempt::Declined,
             Err(error) if self.signals.take_delay() => Attempt::Delayed(error.to_string()),
             Err(NotCommitted::RolledBack { why }) if !why.is_retryable() => Attempt::Failed(why.to_string()),
             Err(error) => Attempt::Outage(error.to_string()),
@@ -96,10 +99,11 @@ impl Call<'_> {
         let (home, transaction) = (self.tx.home_session(), self.tx.in_doubt());
         // Another queue manager holds no message beyond the timeout (P171), so the handler must not outlast it.
         let limit = self.tx.time_left() + if home.is_some() { Duration::ZERO } else { HANDLER_GRACE };
-        self.signals.take_delay();
+        self.signals.note_verdict(&AppliedBlame::default());
         let calls =
             Calls { messages: self.messages, group: self.group, took: self.took, hook: self.hook, claim: &self.claim };
-        let called = AssertUnwindSafe(call(self.handler, &mut self.tx, calls)).catch_unwind();
+        let called = HANDLING.scope(Arc::clone(self.signals), call(self.handler, &mut self.tx, calls));
+        let called = AssertUnwindSafe(called).catch_unwind();
         let result = tokio::select! {
             biased;
             result = called => result.unwrap_or_else(|panic| Err(panicked("handler", &*panic))),
@@ -148,6 +152,7 @@ pub(super) async fn roll_back(
         }
         Some(Verdict::TimedOut | Verdict::StillRunning) => (tx.abandon_counted(&text).await, Attempt::Failed(text)),
         None => match tx.abandon_at(error, None).await {
+            Ok(blame) if blame.is_conflict => (Ok(()), Attempt::Declined),
             Ok(blame) if blame.is_delayed => (Ok(()), Attempt::Delayed(text)),
             Ok(blame) if matches!(blame.kind, Kind::None | Kind::Outage) => (Ok(()), Attempt::Outage(text)),
             ended => (ended.map(drop), Attempt::Failed(text)),

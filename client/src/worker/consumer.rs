@@ -200,7 +200,7 @@ impl Consumer {
             return roll_back(tx, &verdict, messages).await;
         };
         tx.signals = Some(Arc::clone(&self.signals));
-        let (handler, signals, hook, mut took) = (&*self.handler, &*self.signals, self.hook.as_ref(), Duration::ZERO);
+        let (handler, signals, hook, mut took) = (&*self.handler, &self.signals, self.hook.as_ref(), Duration::ZERO);
         let call = Call { handler, signals, claim, tx, messages, group: group.as_ref(), took: &mut took, hook };
         let note = |took, is_committed| {
             let work = Work { calls: messages.len(), took, is_committed };

@@ -1,14 +1,17 @@
 //! Tells a handler that its worker stops, and decides when it is cancelled.
 
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use handfast_protocol::ResourceName;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::error::Verdict;
 use super::progress::Progress;
 use crate::InDoubt;
+use crate::commit::AppliedBlame;
 use crate::limits::{LOSS_CHECK_EVERY, UNCONFIRMED_MAX};
 use crate::session::Session;
 
@@ -20,29 +23,57 @@ pub(crate) struct Signals {
     follows_database: AtomicBool,
     /// Whether the messages of a failed commit wait, as for a missing queue.
     is_delayed: AtomicBool,
+    /// Whether a commit has lost against concurrent work.
+    is_conflict: AtomicBool,
+    /// The resources that the transaction has joined or follows.
+    joined: Mutex<Vec<ResourceName>>,
+}
+
+tokio::task_local! {
+    /// Set while a handler runs.
+    pub(crate) static HANDLING: Arc<Signals>;
 }
 
 impl Signals {
     pub(super) fn new(progress: watch::Receiver<Progress>) -> Signals {
-        let [follows_database, is_delayed] = Default::default();
-        Signals { progress, follows_database, is_delayed }
+        let [follows_database, is_delayed, is_conflict] = Default::default();
+        Signals { progress, follows_database, is_delayed, is_conflict, joined: Mutex::default() }
     }
 
     pub fn is_stopping(&self) -> bool {
         self.progress.borrow().is_stopping
     }
 
-    pub fn note_within(&self) {
+    pub fn note_joined(&self, resource: &ResourceName) {
+        self.joined().push(resource.clone());
+    }
+
+    pub fn has_joined(&self, resource: &str) -> bool {
+        self.joined().iter().any(|joined| joined.as_str() == resource)
+    }
+
+    fn joined(&self) -> MutexGuard<'_, Vec<ResourceName>> {
+        self.joined.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn note_within(&self, resource: &ResourceName) {
+        self.note_joined(resource);
         self.follows_database.store(true, Ordering::Relaxed);
     }
 
-    /// Returns whether the last transaction has followed its database, and forgets that.
+    /// Returns whether the last transaction has followed its database, and forgets its resources.
     pub(super) fn take_within(&self) -> bool {
+        self.joined().clear();
         self.follows_database.swap(false, Ordering::Relaxed)
     }
 
-    pub fn note_delay(&self) {
-        self.is_delayed.store(true, Ordering::Relaxed);
+    pub fn note_verdict(&self, applied: &AppliedBlame) {
+        self.is_delayed.store(applied.is_delayed, Ordering::Relaxed);
+        self.is_conflict.store(applied.is_conflict, Ordering::Relaxed);
+    }
+
+    pub(super) fn take_conflict(&self) -> bool {
+        self.is_conflict.swap(false, Ordering::Relaxed)
     }
 
     pub(super) fn take_delay(&self) -> bool {

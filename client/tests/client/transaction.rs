@@ -221,7 +221,22 @@ async fn a_receive_whose_response_is_lost_leaves_rollback_only() {
 }
 
 #[tokio::test]
-async fn a_refused_send_leaves_the_transaction_as_it_was() {
+async fn p246_a_commit_after_a_refused_send_rolls_back() {
+    let (_server, _handfast, mut peer, mut tx) = begun().await;
+    let script = async {
+        let (id, _) = peer.next().await;
+        peer.refuse(id, RefusalCode::QueueNotFound, "no such queue").await;
+        peer.expect_rollback(gtrid(1)).await;
+    };
+    let work = async {
+        assert!(tx.send("nowhere", Message::text("a")).await.is_err());
+        tx.commit().await
+    };
+    assert!(matches!(tokio::join!(script, work).1, CommitOutcome::RolledBack { .. }));
+}
+
+#[tokio::test]
+async fn a_refused_try_leaves_the_transaction_as_it_was() {
     let (_server, _handfast, mut peer, mut tx) = begun().await;
     let script = async {
         let (id, _) = peer.next().await;
@@ -230,7 +245,9 @@ async fn a_refused_send_leaves_the_transaction_as_it_was() {
         peer.answer(id, outcome(Kind::Committed, "")).await;
     };
     let work = async {
-        assert!(tx.send("nowhere", Message::text("a")).await.is_err());
+        assert!(
+            tx.try_send_batch("nowhere", vec![Message::text("a")], handfast_client::SendOptions::new()).await.is_err()
+        );
         tx.commit().await
     };
     assert!(matches!(tokio::join!(script, work).1, CommitOutcome::Committed));

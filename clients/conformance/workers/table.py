@@ -59,6 +59,8 @@ DOTNET_WRITES_ON = Differs(
 )
 UNSEEN = Differs("the worker does not see the statements of its handler, only the error that it returns", abandoned)
 RUST_CAUGHT = UNSEEN._replace(modes=("within",))
+LATE_LIMIT = Differs("the client's own drivers limit only pauses, and allow 30 s more", modes=("join",))
+OWN_SQLITE = Differs("the client's own SQLite is recent", modes=("join",))
 OWN_DRIVERS = Differs("the client's own drivers connect as the server's user", modes=("join",))
 NO_SAVEPOINTS = Differs("the client's own drivers refuse them", modes=("join",))
 
@@ -197,8 +199,10 @@ LIFECYCLE = [
 ]
 
 CARELESS = [
-    Row("careless frozen",        careless.freezes(is_in_statement=False), FROZEN),
-    Row("careless frozen query",  careless.freezes(is_in_statement=True), FROZEN._replace(databases=FROZEN_IN_QUERY)),
+    Row("careless frozen",        careless.freezes(is_in_statement=False), FROZEN,
+        rust=LATE_LIMIT),
+    Row("careless frozen query",  careless.freezes(is_in_statement=True), FROZEN._replace(databases=FROZEN_IN_QUERY),
+        rust=LATE_LIMIT),
     Row("careless timeout",       careless.writes_after_timeout, ALL._replace(timeout=3),
         dotnet=Differs("SQLite has no session to end, and no guard there", modes=("within",), databases=("sqlite",)),
         rust=DROPPED),
@@ -218,7 +222,8 @@ CARELESS = [
         spring="NOT_SUPPORTED opts out"),
     Row("careless MyISAM",        careless.writes_to_myisam, MARIADB._replace(failures=2),
         rust=OWN_DRIVERS),
-    Row("careless checkpoint",    careless.leaves_checkpoints, SQLITE),
+    Row("careless checkpoint",    careless.leaves_checkpoints, SQLITE,
+        rust=OWN_SQLITE),
 ]
 
 GROUPS = [
@@ -271,7 +276,9 @@ for row in CARELESS:
     row.differences["adapter"] = "the application server owns the database's connection"
 for row in [*LIFECYCLE, *CARELESS, *GROUPS]:
     if "rust" in row.differences:
-        row.differences.update(dict.fromkeys(("rust-sqlx", "rust-coordinator"), row.differences["rust"]))
+        row.differences["rust-coordinator"] = row.differences["rust"]
+        if row.differences["rust"] not in (LATE_LIMIT, OWN_DRIVERS, OWN_SQLITE):
+            row.differences["rust-sqlx"] = row.differences["rust"]
 for row in ERRORS:
     if "rust" in row.differences:
         row.differences["rust-coordinator"] = row.differences["rust"]

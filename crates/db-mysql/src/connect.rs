@@ -16,7 +16,6 @@ use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, DriverError, Error, Opts, OptsBuilder};
 use tokio::net::lookup_host;
 use tokio::time::{Instant, timeout_at};
-use tracing::debug;
 
 use crate::address::{AddressRefused, MysqlAddress};
 use crate::option_file;
@@ -142,7 +141,7 @@ struct Network<'a> {
 
 impl Network<'_> {
     async fn open(&self, at: SocketAddr) -> Result<Conn, Error> {
-        let Protection { mode, tls } = &self.protection;
+        let mode = &self.protection.mode;
         if *mode == Mode::Disabled {
             return self.open_plain(at).await;
         }
@@ -157,10 +156,10 @@ impl Network<'_> {
             Ok(conn) if session.is_some() => return Ok(conn),
             // Without TLS the relay only costs time. The login was finished because a server blocks hosts that break many off.
             Ok(conn) => conn.disconnect().await?,
-            Err(RelayError::Handshake(error)) if *mode == Mode::Preferred && *tls == DatabaseTls::default() => {
-                debug!(server = %at, %error, "TLS failed, so the connection is not encrypted");
+            Err(RelayError::Handshake(error)) => {
+                let remedy = "to connect without it, end the address with ?ssl-mode=DISABLED";
+                return Err(io::Error::other(format!("TLS failed: {error}; {remedy}")).into());
             }
-            Err(RelayError::Handshake(error)) => return Err(io::Error::other(format!("TLS failed: {error}")).into()),
             Err(RelayError::Other(error)) => return Err(error),
         }
         self.open_plain(at).await

@@ -1,4 +1,4 @@
-//! Classifies MariaDB and MySQL errors (P22) with the lists in `recipe.toml`. An unlisted error counts against the
+//! Classifies MariaDB and MySQL errors (P22) with the lists of [`crate::codes`]. An unlisted error counts against the
 //! message.
 
 use handfast_db::sql::Statement;
@@ -6,8 +6,8 @@ use handfast_db::{ErrorClass, Fault, ReportedError, is_listed};
 use handfast_protocol::Blame;
 use mysql_async::{DriverError, Error};
 
+use crate::codes;
 use crate::connect::mysql_text;
-use crate::recipe::RECIPE;
 
 /// The stage at which a statement failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,29 +28,29 @@ pub fn blame_of_mysql(error: &Error) -> Blame {
 
 /// Whether the error is a fault of the schema or of storage (P151).
 pub fn is_of_schema(error: &Error) -> bool {
-    matches!(error, Error::Server(error) if is_listed(&RECIPE.blame.schema, &error.code.to_string(), &error.message))
+    matches!(error, Error::Server(error) if is_listed(codes::SCHEMA, &error.code.to_string(), &error.message))
 }
 
 pub fn classify(error: ReportedError<'_>) -> Option<ErrorClass> {
-    let (lists, number) = (&RECIPE.blame, u16::try_from(error.number?).ok()?);
-    if error.may_be_listed(&lists.schema, &number.to_string()) {
-        return Some(if lists.world.contains(&number) { ErrorClass::Storage } else { ErrorClass::Schema });
+    let number = u16::try_from(error.number?).ok()?;
+    if error.may_be_listed(codes::SCHEMA, &number.to_string()) {
+        return Some(if codes::WORLD.contains(&number) { ErrorClass::Storage } else { ErrorClass::Schema });
     }
     if number == DATA_TRUNCATED {
         return Some(if error.is_withheld { ErrorClass::Schema } else { ErrorClass::LabelOrValue });
     }
     // Frameworks report their failed rollback to a savepoint in place of the deadlock that has removed it.
-    if CONFLICTS.contains(&number) || (lists.misuse.contains(&number) && error.message.starts_with("SAVEPOINT ")) {
+    if CONFLICTS.contains(&number) || (codes::MISUSE.contains(&number) && error.message.starts_with("SAVEPOINT ")) {
         return Some(ErrorClass::Conflict);
     }
     let classes = [
-        (&lists.misuse, ErrorClass::Misuse),
-        (&lists.session_limit, ErrorClass::SessionLimit),
-        (&lists.cut, ErrorClass::Timeout),
-        (&lists.connection, ErrorClass::Environment),
-        (&lists.unreachable, ErrorClass::Environment),
-        (&lists.world, ErrorClass::Environment),
-        (&lists.message, ErrorClass::Value),
+        (codes::MISUSE, ErrorClass::Misuse),
+        (codes::SESSION_LIMIT, ErrorClass::SessionLimit),
+        (codes::CUT, ErrorClass::Timeout),
+        (codes::CONNECTION, ErrorClass::Environment),
+        (codes::UNREACHABLE, ErrorClass::Environment),
+        (codes::WORLD, ErrorClass::Environment),
+        (codes::MESSAGE, ErrorClass::Value),
     ];
     Some(classes.into_iter().find(|(list, _)| list.contains(&number)).map_or(ErrorClass::Unlisted, |(_, class)| class))
 }
@@ -70,16 +70,15 @@ pub fn of_mysql(error: &Error, stage: StatementStage) -> Fault {
 }
 
 fn of_number(number: u16, stage: StatementStage) -> Fault {
-    let lists = &RECIPE.blame;
     let is_on = |list: &[u16]| list.contains(&number);
     match stage {
-        _ if is_on(&lists.cut) => Fault::Cut,
+        _ if is_on(codes::CUT) => Fault::Cut,
         // Access denied: here a statement was refused, and not the connection.
-        _ if is_on(&lists.statement) => Fault::Statement,
-        _ if is_on(&lists.connection) || is_on(&lists.world) => Fault::World,
+        _ if is_on(codes::STATEMENT) => Fault::Statement,
+        _ if is_on(codes::CONNECTION) || is_on(codes::WORLD) => Fault::World,
         // No message value was bound yet.
         StatementStage::Read => Fault::Statement,
-        StatementStage::Ran if is_on(&lists.message) => Fault::Message,
+        StatementStage::Ran if is_on(codes::MESSAGE) => Fault::Message,
         StatementStage::Ran => Fault::Unlisted,
     }
 }
@@ -113,7 +112,7 @@ pub fn is_statement_error(statement: &Statement, error: &Error) -> bool {
     match db_error.code {
         OPTION_PREVENTS => db_error.message.contains("--secure-file-priv"),
         UNEQUAL_COLUMNS => words.first() == "SELECT" && words.has("INTO"),
-        number => is_command && statement.parameters.is_empty() && RECIPE.blame.command.contains(&number),
+        number => is_command && statement.parameters.is_empty() && codes::COMMAND.contains(&number),
     }
 }
 
@@ -128,13 +127,13 @@ pub fn is_read_only(error: &Error) -> bool {
 /// Whether the check of the transaction found that the original transaction has ended. From any other statement, the
 /// same error code may mean that a procedure does not exist.
 pub fn has_ended(error: &Error) -> bool {
-    matches!(error, Error::Server(db_error) if RECIPE.answer.ended.contains(&db_error.code))
+    matches!(error, Error::Server(db_error) if codes::ENDED.contains(&db_error.code))
 }
 
 /// Whether the error from the server or a proxy concerns the connection rather than a statement.
 pub fn is_of_connection(error: &Error) -> bool {
     match error {
-        Error::Server(db_error) => RECIPE.blame.connection.contains(&db_error.code),
+        Error::Server(db_error) => codes::CONNECTION.contains(&db_error.code),
         _ => true,
     }
 }

@@ -5,7 +5,7 @@
 //! address, connect, password       connects to the server in an address (S13)
 //! option_file, protection, relay   reads the TLS options and sets up TLS
 //! client        runs a transaction's statements and ends its branch
-//! recipe, run   the SQL that begins and ends a branch, sent in batches
+//! own_sql, run  the SQL that begins and ends a branch on Handfast's own connections, sent in batches
 //! script        the SQL of a transaction on an application's connection
 //! xa            lists the prepared branches
 //! fault         classifies errors (P22)
@@ -17,14 +17,15 @@
 mod address;
 mod admin;
 mod client;
+mod codes;
 mod connect;
 mod coordinator;
 mod fault;
 pub mod limits;
 mod option_file;
+mod own_sql;
 mod password;
 mod protection;
-mod recipe;
 mod relay;
 mod run;
 mod script;
@@ -127,7 +128,7 @@ impl Database for Mysql {
     }
 
     fn error_codes(&self, _resource: &Resource) -> ErrorCodes {
-        ErrorCodes { outage: recipe::RECIPE.blame.schema.clone(), message: Vec::new() }
+        ErrorCodes { outage: codes::SCHEMA.iter().map(ToString::to_string).collect(), message: Vec::new() }
     }
 
     fn anchor_sql(&self, resource: &Resource) -> AnchorSql {

@@ -47,7 +47,7 @@ pub fn join(Join { resource, id, probes, instance, allows_xa }: Join<'_>) -> Scr
     let mut script = Script {
         open: vec![format!("SET {}, last_insert_id = 0, {check}", guards(TIME_LEFT, instance))],
         close: vec![format!("RELEASE {for_close}"), format!("SET {check}")],
-        undo: undo(is_xa.then_some(&xid)),
+        undo: undo(is_xa.then_some(&xid), instance),
         roll_back: statements([ROLL_BACK, &restore]),
         abort: statements([ABORT]),
         require_idle: "SET TRANSACTION READ WRITE".to_owned(),
@@ -81,7 +81,7 @@ pub fn join(Join { resource, id, probes, instance, allows_xa }: Join<'_>) -> Scr
 pub fn within(instance: Instance) -> Script {
     let restore = restore(instance);
     Script {
-        undo: undo(None),
+        undo: undo(None, instance),
         roll_back: statements([ROLL_BACK, &restore]),
         commit: vec![restore],
         ..Script::default()
@@ -97,9 +97,9 @@ pub fn xid_text(gtrid: &str, xid: &Xid) -> String {
 /// MariaDB each statement, unless the session has a lower limit (P243).
 pub fn guards(milliseconds_left: &str, instance: Instance) -> String {
     let seconds = format!("({milliseconds_left} + {}) DIV 1000 + 1", DATABASE_LIMIT_GRACE.as_millis());
-    // A pool may have taken the connection back before the last restore.
+    // A pool may have taken the connection back before the last restore. Without the sum, a switch would be a text.
     let saved =
-        changed_settings(instance).map(|name| format!("@handfast_{name} = COALESCE(@handfast_{name}, @@{name})"));
+        changed_settings(instance).map(|name| format!("@handfast_{name} = COALESCE(@handfast_{name}, @@{name} + 0)"));
     let mut all = format!(
         "{}, SESSION autocommit = 0, SESSION wait_timeout = LEAST(@@wait_timeout, {seconds})",
         with_variables(&Vec::from_iter(saved).join(", "))
@@ -119,7 +119,7 @@ fn changed_settings(instance: Instance) -> impl Iterator<Item = &'static str> {
 fn restore(instance: Instance) -> String {
     let restored = changed_settings(instance).map(|name| {
         let kind = if name == "max_statement_time" { "DECIMAL(20, 6)" } else { "UNSIGNED" };
-        format!("SESSION {name} = CAST(COALESCE(@handfast_{name}, @@{name}) AS {kind})")
+        format!("SESSION {name} = CAST(COALESCE(@handfast_{name}, @@{name} + 0) AS {kind})")
     });
     let cleared =
         changed_settings(instance).chain(["earlier", "warning"]).map(|name| format!("@handfast_{name} = NULL"));
@@ -146,7 +146,7 @@ fn require(query: &str, fault: ScriptFault) -> String {
 }
 
 /// Rolls back, and fails if rows remain (P244). After a deadlock, the warning is the last one of the failed statement.
-fn undo(xid: Option<&str>) -> Vec<String> {
+fn undo(xid: Option<&str>, instance: Instance) -> Vec<String> {
     let read = |what| format!("GET DIAGNOSTICS {}", with_variables(what));
     let last_warning = "CONDITION @handfast_conditions @handfast_earlier = MYSQL_ERRNO";
     let mut all = vec![read("@handfast_conditions = NUMBER"), read(last_warning)];
@@ -154,17 +154,24 @@ fn undo(xid: Option<&str>) -> Vec<String> {
         Some(xid) => vec![format!("XA END {xid}"), format!("XA ROLLBACK {xid}")],
         None => statements([ROLL_BACK]),
     });
-    let remain =
-        format!("{INCOMPLETE_ROLLBACK} IN (@handfast_earlier, @handfast_warning) AND NOT {}", has_exempt_table());
+    let remain = format!(
+        "{INCOMPLETE_ROLLBACK} IN (@handfast_earlier, @handfast_warning) AND NOT {}",
+        may_repeat_rows(instance.is_mariadb)
+    );
     // The word has two parts, because an ORM quotes a statement in any of its errors.
     let check = failure_if(&remain, &format!("CONCAT('{}')", ScriptFault::RowsRemain.word().replacen('_', "', '_", 1)));
     all.extend([read("CONDITION 1 @handfast_warning = MYSQL_ERRNO"), format!("SET {}", with_variables(&check))]);
     all
 }
 
-/// Whether the session sees a table whose rows may repeat (P229). The warning of a rollback names no table.
-pub fn has_exempt_table() -> String {
-    format!("EXISTS (SELECT 1 FROM information_schema.tables WHERE LOCATE('{EXEMPTING_COMMENT}', table_comment) > 0)")
+/// The warning of a rollback names no table. It may mean one whose rows may repeat (P229), or a temporary one, which
+/// only MariaDB counts.
+pub fn may_repeat_rows(is_mariadb: bool) -> String {
+    let exempt =
+        format!("SELECT 1 FROM information_schema.tables WHERE LOCATE('{EXEMPTING_COMMENT}', table_comment) > 0");
+    let temporary = " UNION ALL SELECT 1 FROM information_schema.session_status \
+                     WHERE variable_name = 'COM_CREATE_TEMPORARY_TABLE' AND variable_value > 0";
+    format!("EXISTS ({exempt}{})", if is_mariadb { temporary } else { "" })
 }
 
 pub fn fault(ReportedError { number, message, .. }: ReportedError<'_>, step: Step) -> Option<ScriptFault> {

@@ -9,7 +9,7 @@
 use handfast_protocol::marker::{COMMITTED, COORDINATOR_TABLE, OUTCOME_TABLE, RESOURCE_TABLE, ROLLED_BACK};
 use handfast_protocol::{GlobalId, Resource};
 
-use crate::recipe::RECIPE;
+use crate::script;
 
 /// The three tables in one database.
 #[derive(Debug, Clone)]
@@ -121,7 +121,7 @@ impl Tables {
     /// is valid once its own COMMIT is acknowledged. It updates the rows that it finds, so its flush covers them. Each
     /// insert has one row, because a statement with several would turn a null outcome into an empty one.
     pub fn fence(&self, ids: &[GlobalId]) -> String {
-        let (is_flushed, takes_writes) = (&RECIPE.condition.is_flushed, &RECIPE.condition.takes_writes);
+        let (is_flushed, takes_writes) = (script::IS_FLUSHED, script::TAKES_WRITES);
         let insert = |id: &GlobalId| {
             format!(
                 "INSERT INTO {} (gtrid, outcome) VALUES (X'{}', @handfast_outcome) \

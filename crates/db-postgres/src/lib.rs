@@ -3,7 +3,7 @@
 //! ```text
 //! connect       connects to one of the servers in an address, with TLS and passwords (S13)
 //! client        runs a transaction's statements and ends its branch
-//! recipe        the SQL that begins and ends a branch
+//! own_sql       the SQL that begins and ends a branch on Handfast's own connections
 //! script        the SQL of a transaction on an application's connection
 //! values        binds message values to statement parameters
 //! coordinator   attaches, recovers, completes and cleans up without the application (D9)
@@ -11,10 +11,11 @@
 
 mod admin;
 mod client;
+mod codes;
 mod connect;
 mod coordinator;
 pub mod limits;
-mod recipe;
+mod own_sql;
 mod script;
 mod values;
 
@@ -103,7 +104,7 @@ impl Database for Postgres {
     }
 
     fn error_codes(&self, _resource: &Resource) -> ErrorCodes {
-        ErrorCodes { outage: recipe::RECIPE.blame.schema.clone(), message: Vec::new() }
+        ErrorCodes { outage: codes::SCHEMA.iter().map(ToString::to_string).collect(), message: Vec::new() }
     }
 
     fn anchor_sql(&self, _: &Resource) -> AnchorSql {

@@ -76,3 +76,7 @@ pub const POOLER_SESSIONS_MAX: i64 = 32;
 
 /// A commit that has waited this long for a synchronous standby is reported.
 pub const STANDBY_WAIT_MAX: Duration = Duration::from_secs(3);
+
+/// A transaction on a connection of Handfast's own may be idle for its time left, and this much longer (P243). A
+/// delegated one can outlast its timeout by as much (P11).
+pub const IDLE_GRACE: Duration = Duration::from_secs(30);

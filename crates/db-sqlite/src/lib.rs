@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! client         runs a transaction's statements and ends its branch
-//! recipe         the SQL that begins and ends a branch
+//! own_sql        the SQL that begins and ends a branch on Handfast's own connections
 //! script         the SQL of a transaction on an application's connection
 //! values         binds message values to statement parameters
 //! coordinator    attaches, recovers and cleans up without the application (D9)
@@ -13,11 +13,12 @@
 
 mod admin;
 mod client;
+mod codes;
 mod column_type;
 mod coordinator;
 mod file_identity;
 pub mod limits;
-mod recipe;
+mod own_sql;
 mod script;
 mod values;
 #[cfg(unix)]
@@ -125,7 +126,7 @@ impl Database for Sqlite {
     }
 
     fn error_codes(&self, _resource: &Resource) -> ErrorCodes {
-        ErrorCodes { outage: recipe::RECIPE.blame.schema.clone(), message: Vec::new() }
+        ErrorCodes { outage: codes::SCHEMA.iter().map(ToString::to_string).collect(), message: Vec::new() }
     }
 
     fn anchor_sql(&self, resource: &Resource) -> AnchorSql {

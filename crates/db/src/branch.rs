@@ -34,6 +34,11 @@ pub trait ConnectionPool: Debug + Send + Sync {
     /// Whether the database accepts a new connection.
     async fn is_healthy(&self, resource: &Arc<Resource>) -> bool;
 
+    /// Whether this transaction's rollback has left rows in a table without transactions (P244). It says so only once.
+    fn take_incomplete_rollback(&self, _id: GlobalId) -> bool {
+        false
+    }
+
     /// Takes as many of the first transactions as can share one round trip, if that is more than one. The database runs
     /// and commits each only after its predecessor has committed (C4). All must have the coordinator's `go`. What is
     /// still running at `until` is cancelled.

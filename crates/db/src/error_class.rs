@@ -16,9 +16,9 @@ pub struct ReportedError<'e> {
 
 impl ReportedError<'_> {
     /// Like [`is_listed`]. Without the message, the code suffices.
-    pub fn may_be_listed(&self, entries: &[String], code: &str) -> bool {
-        let has_code = |entry: &String| entry.split(' ').next() == Some(code);
-        if self.is_withheld { entries.iter().any(has_code) } else { is_listed(entries, code, self.message) }
+    pub fn may_be_listed(&self, entries: &[impl AsRef<str>], code: &str) -> bool {
+        let mut codes = entries.iter().filter_map(|entry| entry.as_ref().split(' ').next());
+        if self.is_withheld { codes.any(|listed| listed == code) } else { is_listed(entries, code, self.message) }
     }
 }
 

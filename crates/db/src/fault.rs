@@ -41,9 +41,9 @@ pub struct ErrorCodes {
 }
 
 /// Whether an entry matches an error. An entry is a code, optionally followed by a space and a part of the error's text.
-pub fn is_listed(entries: &[String], code: &str, text: &str) -> bool {
+pub fn is_listed(entries: &[impl AsRef<str>], code: &str, text: &str) -> bool {
     entries.iter().any(|entry| {
-        let (listed, part) = entry.split_once(' ').unwrap_or((entry, ""));
+        let (listed, part) = entry.as_ref().split_once(' ').unwrap_or((entry.as_ref(), ""));
         listed == code && text.contains(part)
     })
 }

@@ -30,7 +30,7 @@
 //! branch_status     read-only inspection of one transaction
 //! conformance       the test suite that every driver must pass
 //!
-//! recipe            SQL templates shared by the clients in all languages
+//! script            the SQL that the server writes for the clients in all languages
 //! secrets           password lookup (S13)
 //! secret_files      passwords and keys in a directory of files
 //! service_key       API key lookup for other queue managers
@@ -59,7 +59,6 @@ pub mod outbox;
 mod panics;
 mod prisma;
 mod reader;
-mod recipe;
 mod registration;
 mod rollback;
 mod rows;
@@ -69,6 +68,7 @@ mod secrets;
 mod service_key;
 mod sessions;
 pub mod sql;
+mod template;
 mod tls_default;
 mod value;
 mod watermark;
@@ -98,7 +98,6 @@ pub use lock_waits::LockWaits;
 pub use panics::{DriverPanic, catch_panic};
 pub use prisma::translate_prisma_url;
 pub use reader::Reader;
-pub use recipe::{fill, recipe};
 pub use registration::{
     InstallError, Installed, Registration, Repair, RepairError, adopt_note, other_tables, tables_note,
 };
@@ -111,6 +110,7 @@ pub use secrets::{
 };
 pub use service_key::service_key;
 pub use sessions::{Lease, Session, Sessions};
+pub use template::fill;
 pub use tls_default::address_to_register;
 pub use value::{UnknownEncoding, Value, ValueKind};
 pub use watermark::{CheckSql, list_sql, listed_rows};

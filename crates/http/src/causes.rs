@@ -1,7 +1,7 @@
 //! The database errors in the body of a rollback, from which the server decides the blame (P170).
 
 use handfast_wire::v1;
-use handfast_wire::v1::database_error::Condition;
+use handfast_wire::v1::database_error::{Condition, Step};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -21,6 +21,22 @@ pub struct DatabaseError {
     routine: String,
     /// The database's primary message, which the server does not store.
     message: String,
+    step: ErrorStep,
+}
+
+/// Whose statement has failed.
+#[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum ErrorStep {
+    /// The program's.
+    #[default]
+    Work,
+    /// The `sql` of the enlist.
+    Open,
+    /// The `sql` of the prepare.
+    Commit,
+    /// `undo`.
+    RollBack,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -36,9 +52,21 @@ pub enum ErrorCondition {
     Conflict,
 }
 
+impl DatabaseError {
+    pub fn is_of_rollback(&self) -> bool {
+        matches!(self.step, ErrorStep::RollBack)
+    }
+}
+
 impl From<DatabaseError> for v1::DatabaseError {
     fn from(error: DatabaseError) -> v1::DatabaseError {
-        let DatabaseError { condition, database, resource, sqlstate, number, routine, message } = error;
+        let DatabaseError { condition, database, resource, sqlstate, number, routine, message, step } = error;
+        let step = match step {
+            ErrorStep::Work => Step::Work,
+            ErrorStep::Open => Step::Open,
+            ErrorStep::Commit => Step::Commit,
+            ErrorStep::RollBack => Step::RollBack,
+        };
         let condition = match condition {
             ErrorCondition::Answered => Condition::Answered,
             ErrorCondition::Connection => Condition::Connection,
@@ -55,7 +83,8 @@ impl From<DatabaseError> for v1::DatabaseError {
             number,
             routine,
             message,
-            ..Default::default()
+            step: step.into(),
+            withheld: false,
         }
     }
 }

@@ -1,16 +1,20 @@
 //! The routes that add a resource to a transaction: a participant, or a database whose transaction the program owns.
 
+use std::time::Duration;
+
 use axum::Json;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use handfast_client::{Blame, EnlistError, RefusalCode, WithinError};
 use handfast_protocol::{ResourceKind, ResourceName};
+use handfast_wire::v1;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use super::caller::Caller;
+use super::limits::TRANSACTION_TIMEOUT_MAX;
 use super::openapi::{ErrorResponses, TransactionHeaders};
-use super::parameters::{Parameters, TransactionInPath};
+use super::parameters::{Parameters, TransactionInPath, duration};
 use super::transaction_table::{InUse, not_open};
 use super::{Gateway, Problem};
 
@@ -19,6 +23,9 @@ use super::{Gateway, Problem};
 pub struct EnlistQuery {
     /// The name under which the participant or the database is registered.
     resource: Option<String>,
+    /// For a database whose transaction a worker owns: the time left, such as `30s`. The statements then make the
+    /// database refuse stray writes, and end the transaction after that time.
+    limit: Option<String>,
 }
 
 /// A resource's part of a transaction.
@@ -37,6 +44,18 @@ pub struct Enlisted {
     /// followed by a space and a text that the error must contain.
     #[serde(skip_serializing_if = "Option::is_none")]
     outage_errors: Option<Vec<String>>,
+    /// For SQLite: statements to run before `sql`. Ignore their rows and errors.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    settings: Vec<String>,
+    /// With `limit`, after a failure: run each, and report its error as a cause with the step `roll_back`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    undo: Vec<String>,
+    /// With `limit`: the statements that follow `undo`, before your own rollback.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    roll_back: Vec<String>,
+    /// Statements that end the session, if `roll_back` fails or other work may still use it. Ignore their errors.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    abort: Vec<String>,
 }
 
 /// The last step before the database's commit.
@@ -65,10 +84,11 @@ pub async fn enlist(
     gateway.transactions.named(&headers, Some(id), caller.user())?;
     let name = query.resource.ok_or_else(|| Problem::malformed("specify the resource, as in ?resource=shop"))?;
     let name = ResourceName::new(name).map_err(|error| Problem::malformed(error.to_string()))?;
+    let limit = duration("limit", query.limit.as_deref(), TRANSACTION_TIMEOUT_MAX)?;
     let mut in_use = gateway.transactions.take(id, &caller).map_err(|reason| not_open(id, reason))?;
     let registered = in_use.client().resource(name.as_str()).await?;
     if registered.is_some_and(|view| ResourceKind::is_database(view.resource.kind)) {
-        return enlist_database(in_use, name).await.map(Json);
+        return enlist_database(in_use, name, limit).await.map(Json);
     }
     let branch = in_use.transaction().enlist(name.as_str()).await;
     in_use.put_back();
@@ -79,20 +99,34 @@ pub async fn enlist(
     })
 }
 
-async fn enlist_database(mut in_use: InUse<'_>, name: ResourceName) -> Result<Enlisted, Problem> {
+async fn enlist_database(
+    mut in_use: InUse<'_>,
+    name: ResourceName,
+    limit: Option<Duration>,
+) -> Result<Enlisted, Problem> {
     let opening = match in_use.opening(&name) {
         Some(sql) => Ok(sql),
-        None => in_use.transaction().opening_sql(name.as_str()).await,
+        None => in_use.transaction().opening_sql(name.as_str(), limit).await,
     };
     let probe = in_use.transaction().probe_sql().to_owned();
     let outage_errors = Some(in_use.transaction().outage_errors().to_vec());
+    let v1::Script { settings, undo, roll_back, abort, .. } = in_use.transaction().within_script();
     match &opening {
         Ok(sql) => in_use.put_back_enlisted(name, sql.clone()),
         // The program repeats its database's transaction, and would repeat its sends with it.
         Err(WithinError::RollbackOnly(_)) => in_use.end().0.rollback(Blame::None).await.map(drop)?,
         Err(_) => in_use.put_back(),
     }
-    Ok(Enlisted { branch: None, sql: Some(opening?), probe: Some(probe), outage_errors })
+    Ok(Enlisted {
+        branch: None,
+        sql: Some(opening?),
+        probe: Some(probe),
+        outage_errors,
+        settings,
+        undo,
+        roll_back,
+        abort,
+    })
 }
 
 /// Ends the queue work of a transaction with a database, whose commit then decides. A repetition has the same response.
@@ -115,7 +149,9 @@ pub async fn prepare(
     let transaction = in_use.transaction();
     let was_prepared = transaction.is_prepared();
     let closing = match transaction.closing_sql().await {
-        Ok(sql) => Ok(transaction.absence_sql().into_iter().chain(sql).collect()),
+        Ok(sql) => {
+            Ok(transaction.absence_sql().into_iter().chain(sql).chain(transaction.within_script().commit).collect())
+        }
         Err(WithinError::Request(error)) if error.code() == Some(RefusalCode::MarkerAbsent) => Err(error.into()),
         // An absent marker comes before every other reason (P129).
         Err(error) => match transaction.check_marker().await {

@@ -156,7 +156,7 @@ pub async fn send_in(
 ) -> Result<Response, Problem> {
     let mut in_use = table.take(id, caller).map_err(|reason| not_open(id, reason))?;
     let count = incoming.messages.len();
-    let ids = in_use.transaction().send_batch_with(queue.as_str(), incoming.messages, incoming.options).await;
+    let ids = in_use.transaction().try_send_batch(queue.as_str(), incoming.messages, incoming.options).await;
     in_use.put_back();
     Ok(sent(queue, count, &ids?))
 }
@@ -242,7 +242,7 @@ pub async fn commit_with(
         if options == SendOptions::new() {
             transaction.count_no_refusals();
             messages.into_iter().for_each(|message| transaction.send_with_commit(queue.as_str(), message));
-        } else if let Err(error) = transaction.send_batch_with(queue.as_str(), messages, options).await {
+        } else if let Err(error) = transaction.try_send_batch(queue.as_str(), messages, options).await {
             transaction.rollback(Blame::None).await?;
             return Ok(KnownOutcome::RolledBack { reason: error.to_string() });
         }
@@ -317,6 +317,12 @@ pub struct RolledBack {
     /// consumer need not pause.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     delayed: bool,
+    /// The work has lost against concurrent work, so the consumer need not pause.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    conflict: bool,
+    /// The cause and its remedy, if the server knows more than the errors say.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    advice: String,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -355,21 +361,24 @@ pub async fn roll_back(
     if delay.is_some() && !matches!(blame, BlameWord::None) {
         return Err(Problem::malformed("retry_after counts no failure, so it takes no blame".to_owned()));
     }
-    let (mut verdict, mut delayed) = (None, false);
+    let (mut verdict, mut delayed, mut conflict, mut advice) = (None, false, false, String::new());
     let known = match take_when_free(&gateway.transactions, id, &caller).await {
         Ok(in_use) => {
             let (transaction, _) = in_use.end();
             match blame {
-                _ if !causes.is_empty() && delay.is_none() && !matches!(blame, BlameWord::Reject) => {
-                    let fallback = match blame {
-                        BlameWord::Message => Blame::Message { error }.into(),
-                        BlameWord::Outage => v1::Blame::outage(error),
+                _ if !causes.is_empty() => {
+                    let fallback = match (blame, delay) {
+                        (_, Some(delay)) => v1::Blame::postponed(delay),
+                        (BlameWord::None, _) if causes.iter().all(DatabaseError::is_of_rollback) => Blame::None.into(),
+                        (BlameWord::Message, _) => Blame::Message { error }.into(),
+                        (BlameWord::Reject, _) => Blame::Reject { error }.into(),
+                        (BlameWord::Outage, _) => v1::Blame::outage(error),
                         _ => v1::Blame::unknown(error),
                     };
                     let causes = causes.into_iter().map(Into::into).collect();
                     let applied = transaction.rollback_with_causes(v1::Blame { causes, ..fallback }).await?;
                     verdict = Some(applied.kind.as_str_name().to_lowercase());
-                    delayed = applied.is_delayed;
+                    (delayed, conflict, advice) = (applied.is_delayed, applied.is_conflict, applied.advice);
                 }
                 BlameWord::None => match delay {
                     Some(delay) => transaction.retry_after(delay).await?,
@@ -394,7 +403,7 @@ pub async fn roll_back(
     match known {
         KnownOutcome::RolledBack { .. } => {
             let outcome = TransactionOutcome::new(id.transaction, &known);
-            Ok(Json(RolledBack { outcome, blame: verdict, delayed }).into_response())
+            Ok(Json(RolledBack { outcome, blame: verdict, delayed, conflict, advice }).into_response())
         }
         known => Err(not_committed(id, &known)),
     }

@@ -185,7 +185,8 @@ impl Table {
 fn limit_idle_time() -> String {
     let (setting, seconds) = ("'idle_in_transaction_session_timeout'", STEP_WITHIN.as_secs());
     format!(
-        "SELECT pg_catalog.set_config({setting}, '{seconds}s', true) WHERE pg_catalog.current_setting({setting}) = '0'"
+        "SELECT pg_catalog.set_config({setting}, '{seconds}s', true) \
+         WHERE pg_catalog.current_setting({setting})::interval NOT BETWEEN '1 ms' AND '{seconds} s'"
     )
 }
 

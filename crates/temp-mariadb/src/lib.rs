@@ -142,7 +142,8 @@ impl MariadbServer {
         // A starting server deletes the temporary tables in its tmpdir, including those of other servers.
         command.arg(format!("--tmpdir={}", self.dir.path().display()));
         command.arg(format!("--pid-file={}", at("pid"))).arg(format!("--init-file={}", at("init.sql")));
-        command.arg(format!("--port={}", self.port)).args(BINARIES.server_args).args(&self.settings);
+        command.arg(format!("--port={}", self.port)).args(BINARIES.server_args);
+        command.args(std::env::var_os("HANDFAST_TEST_MARIADB_OPTION")).args(&self.settings);
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
         let mut child = command.spawn().map_err(|cause| MariadbError::File { path: BINARIES.server.clone(), cause })?;
         let stderr = child.stderr.take().expect("the command above pipes it");

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use handfast_client::Blame;
 use handfast_temp_mariadb::MariadbServer;
 use serde_json::json;
 
@@ -138,4 +139,32 @@ fn p229_messages_wait_while_a_table_cannot_roll_back() {
     super::write(&server, &["insert into history values (:id)"]);
     server.run_line("trigger run trigger.toml --until-empty").done();
     assert_eq!((database.sql("select id from history").unwrap().as_str(), dead_letters(&server).len()), ("1", 0));
+}
+
+#[test]
+fn p244_rows_that_a_rollback_leaves_make_a_dead_letter_and_pause_the_queue() {
+    let (server, database) = (with_queues("5"), MariadbServer::start(&[]).unwrap());
+    let schema = "create database archive; create table archive.history (id int) engine = MyISAM;
+        create table booking (id int check (id > 2));
+        create procedure note(id int) insert into archive.history values (id);
+        create user clerk; grant all on shop.* to clerk";
+    database.sql(schema).unwrap();
+    server.run(&["resource", "add", "ledger", "--database", &database.url().replace("app@", "clerk@")]).done();
+    for order in ["{\"id\": 1}", "{\"id\": 2}"] {
+        server.run(&["send", "orders", order]).ok();
+    }
+    with_client(&server, async |handfast| {
+        let (mut tx, _) = handfast.begin_receive("orders", Duration::from_secs(30)).await.unwrap().unwrap();
+        tx.mysql("ledger").await.unwrap().exec_drop("call note(1)", ()).await.unwrap();
+        assert!(matches!(tx.rollback(Blame::None).await.unwrap(), Blame::Reject { .. }));
+    });
+    let is_paused = || server.run_line("queue show orders --output json").json().to_string().contains("\"receives\"");
+    assert!(is_paused());
+
+    server.run_line("queue resume orders").done();
+    super::write(&server, &["call note(:id)", "insert into booking values (:id)"]);
+    server.run_line("trigger run trigger.toml --until-empty");
+    assert!(is_paused());
+    assert_eq!(database.sql("select group_concat(id) from archive.history").unwrap(), "1,2");
+    assert_eq!(dead_letters(&server).iter().filter(|[.., error]| error.contains("those rows remain")).count(), 2);
 }

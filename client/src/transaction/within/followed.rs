@@ -2,14 +2,14 @@
 
 use futures_util::future::BoxFuture;
 use handfast_db::{RollbackCause, with_causes};
-use handfast_protocol::{Blame, ResourceKind, ResourceName};
+use handfast_protocol::{Blame, ResourceName};
 use handfast_wire::v1::blame::Kind;
 use tokio::time::{Instant, timeout};
 
 use super::WithinError;
 use crate::branch::Branch;
-use crate::branch::enlist::EnlistError;
-use crate::branch::joined::JoinedBranch;
+use crate::branch::enlist::{EnlistError, Enlisted};
+use crate::branch::joined::{JoinedBranch, OpenTransaction, Scripted};
 use crate::commit::outcome::CommitOutcome;
 use crate::error::{HandlerError, HandlerResult, RefusalCode};
 use crate::limits::OUTCOME_ASKED_FOR;
@@ -18,65 +18,52 @@ use crate::transaction::Transaction;
 use crate::transaction::join::JOINING;
 
 impl Transaction {
-    /// Enlists a database that the transaction will follow, and returns the opening SQL.
-    pub(crate) async fn enlist_pool_within(&mut self, name: &ResourceName) -> Result<Vec<String>, EnlistError> {
+    /// Enlists a database that the transaction will follow, and runs the opening SQL in the transaction of `begin`.
+    pub(crate) async fn follow_pool(
+        &mut self,
+        name: &ResourceName,
+        begin: impl Future<Output = Result<impl OpenTransaction, HandlerError>>,
+    ) -> Result<(), EnlistError> {
         if let Some(other) = &self.within {
             let text = format!("{name} and {} cannot both commit without --two-phase", other.resource);
             return Err(invalid(text).into());
         }
         self.enter_within().map_err(EnlistError::RollbackOnly)?;
-        let enlisted = self.enlist_within(name).await;
+        let enlisted = self.enlist_within(name, Some(self.time_left())).await;
         self.own.leave();
         let enlisted = enlisted.inspect_err(|error| self.own.has_met_outage |= error.is_retryable())?;
-        Ok(self.note_within(name.clone(), Ok(enlisted), false)?)
-    }
-
-    /// Returns `None` if the server refuses `within` there, as it does for a two-phase database.
-    #[cfg_attr(not(feature = "sqlx-mysql"), expect(dead_code))]
-    pub(crate) async fn enlist_pool_within_unless_two_phase(
-        &mut self,
-        name: &ResourceName,
-    ) -> Result<Option<Vec<String>>, EnlistError> {
-        match self.enlist_pool_within(name).await {
-            Err(EnlistError::Request(error)) if error.code() == Some(RefusalCode::Invalid) => Ok(None),
-            enlisted => enlisted.map(Some),
-        }
-    }
-
-    pub(crate) async fn begin_pool_within(
-        &mut self,
-        name: &ResourceName,
-        opening: Vec<String>,
-        begin: impl Future<Output = Result<JoinedBranch, HandlerError>>,
-    ) -> Result<(), EnlistError> {
+        let read = Enlisted::try_from(enlisted.clone());
+        let Enlisted { resource, script, .. } = read.map_err(|malformed| self.own.session.unreadable(malformed))?;
+        let (script, errors) = (script.unwrap_or_default(), self.script_errors.clone());
+        let scripted = Scripted { resource, script, errors, is_followed: true };
+        let opening = self.note_within(name.clone(), Ok(enlisted), false)?;
         self.own.enter(JOINING).map_err(EnlistError::RollbackOnly)?;
         let (resource, within) = (name.clone(), self.own.patience());
         let mut branch = match timeout(within, begin).await {
-            Ok(Ok(branch)) => branch,
+            Ok(Ok(open)) => JoinedBranch::new(open, scripted, self.runtime().clone()),
             Ok(Err(cause)) => return self.joined(name, Err(EnlistError::Database { resource, cause })),
             Err(_) => return self.joined(name, Err(EnlistError::TimedOut { resource, within })),
         };
         self.own.leave();
         let opened = self.run_opening_sql(opening, &mut branch, &mut execute).await;
-        let kind = self.within.as_ref().and_then(|within| within.kind).unwrap_or(ResourceKind::OdbcMarker);
-        self.branches.insert(resource.clone(), Branch::Joined(Box::new(branch), kind));
+        self.branches.insert(resource.clone(), Branch::Joined(Box::new(branch)));
         opened.map_err(|error| EnlistError::Database { resource, cause: error.into() })
     }
 
     /// Takes the branch that this transaction follows, if it is one of [`Self::join`].
-    pub(in crate::transaction) fn take_followed(&mut self) -> Option<(ResourceName, Box<JoinedBranch>, ResourceKind)> {
+    pub(in crate::transaction) fn take_followed(&mut self) -> Option<(ResourceName, Box<JoinedBranch>)> {
         let name = &self.within.as_ref()?.resource;
         match self.branches.remove(name)? {
-            Branch::Joined(branch, kind) => Some((name.clone(), branch, kind)),
+            Branch::Joined(branch) if branch.scripted.is_followed => Some((name.clone(), branch)),
             other => self.branches.insert(name.clone(), other).and(None),
         }
     }
 
     /// Like [`Self::reject_if_absent`], for the database of [`Self::join`].
     pub(crate) async fn reject_if_joined_marker_absent(&mut self) {
-        if let Some((name, mut branch, kind)) = self.take_followed() {
+        if let Some((name, mut branch)) = self.take_followed() {
             self.reject_if_absent(&mut *branch, &mut execute).await;
-            self.branches.insert(name, Branch::Joined(branch, kind));
+            self.branches.insert(name, Branch::Joined(branch));
         }
     }
 
@@ -87,7 +74,7 @@ impl Transaction {
         mut branch: JoinedBranch,
     ) -> CommitOutcome {
         let error = match self.prepare(&mut branch, execute).await {
-            Ok(()) => match branch.commit().await {
+            Ok(()) => match branch.commit_followed().await {
                 Ok(()) => return self.end().0.commit().await,
                 Err(error) => error,
             },

@@ -17,12 +17,13 @@ use tokio::time::{Instant, timeout};
 
 use super::column_types::ColumnTypes;
 use super::pipeline::NamedStatements;
+use super::pool::IncompleteRollbacks;
 use crate::address::MysqlAddress;
 use crate::connect::{ConnectError, connect, is_mariadb};
 use crate::limits::{IDLE_AGE_MAX, KILL_CONNECTIONS_MAX};
-use crate::recipe::RECIPE;
 use crate::run::{Run, run};
 use crate::values;
+use crate::{codes, own_sql, script};
 
 #[derive(Debug)]
 pub struct MysqlConnection {
@@ -49,6 +50,8 @@ pub struct MysqlConnection {
     node: String,
     /// At a two-phase resource, the xid of the transaction that uses the connection, as SQL.
     xid: Option<String>,
+    /// The transaction that uses the connection, and where its rollback is noted if rows remain.
+    user: Option<(GlobalId, IncompleteRollbacks)>,
 }
 
 #[derive(Debug)]
@@ -74,7 +77,7 @@ impl MysqlConnection {
         let conn = connected.map_err(not_connected)?;
         let mut connection = MysqlConnection::new(resource, conn, None);
         connection.reused_until = address.user.is_empty().then(|| Instant::now() + FILED_USER_AGE_MAX);
-        connection.run(&RECIPE.session.own).await.result.map_err(database)?;
+        connection.run(own_sql::OWN_SETTINGS).await.result.map_err(database)?;
         connection.set().await?;
         Ok(connection)
     }
@@ -87,7 +90,7 @@ impl MysqlConnection {
                    FROM DUAL WHERE COALESCE(@@GLOBAL.init_connect, '') = ''";
         let collation: String = self.conn.query_first(sql).await.ok()??;
         self.conn.reset().await.ok().filter(|is_reset| *is_reset)?;
-        self.run(&format!("{collation}; {}; {}", RECIPE.session.own, RECIPE.session.set)).await.result.ok()?;
+        self.run(&format!("{collation}; {}; {}", own_sql::OWN_SETTINGS, own_sql::READ_ONLY)).await.result.ok()?;
         self.column_types.forget();
         Some(MysqlConnection { has_called: false, named: NamedStatements::default(), ..self })
     }
@@ -134,19 +137,20 @@ impl MysqlConnection {
             named: NamedStatements::default(),
             node: String::new(),
             xid: None,
+            user: None,
         }
     }
 
     /// Configures the session, and checks that the server is the registered database (P3), is writable and flushes each
     /// commit.
     async fn set(&mut self) -> Result<(), JoinError> {
-        self.run(&RECIPE.session.set).await.result.map_err(database)?;
+        self.run(own_sql::READ_ONLY).await.result.map_err(database)?;
         let sql = format!(
             "SELECT (SELECT resource_id FROM {}), {}, {}, @@GLOBAL.innodb_flush_log_at_trx_commit, \
              @@GLOBAL.sync_binlog, @@SESSION.max_allowed_packet, CONCAT_WS(' ', @@hostname, @@port, @@server_id)",
             self.resource.table(marker::RESOURCE_TABLE),
-            RECIPE.condition.takes_writes,
-            RECIPE.condition.is_flushed
+            script::TAKES_WRITES,
+            script::IS_FLUSHED
         );
         let row: Option<(Option<String>, _, _, _, _, _, _)> = match self.conn.query_first(sql).await {
             Ok(row) => row,
@@ -154,7 +158,7 @@ impl MysqlConnection {
                 return Err(JoinError::Wrong { expected: self.resource.id, found: None });
             }
             // The database user needs privileges on the Handfast tables.
-            Err(Error::Server(db_error)) if RECIPE.blame.statement.contains(&db_error.code) => {
+            Err(Error::Server(db_error)) if codes::STATEMENT.contains(&db_error.code) => {
                 return Err(JoinError::Withheld { reason: db_error.to_string() });
             }
             Err(error) => return Err(database(error)),
@@ -172,7 +176,7 @@ impl MysqlConnection {
             return Err(JoinError::Database(Box::new(NotFlushed { flush, sync_binlog })));
         }
         if !self.resource.kind.is_last_resource() {
-            let is_detached = self.conn.query_first(format!("SELECT {}", RECIPE.xa.is_detached)).await;
+            let is_detached = self.conn.query_first(format!("SELECT {}", script::IS_DETACHED)).await;
             if is_detached.map_err(database)? != Some(true) {
                 return Err(JoinError::Database("two-phase commit needs xa_detach_on_prepare = ON".into()));
             }
@@ -182,9 +186,10 @@ impl MysqlConnection {
     }
 
     /// Gives the connection to a transaction. An XA transaction needs its xid when it begins.
-    pub fn assign(&mut self, id: GlobalId) {
+    pub(super) fn assign(&mut self, id: GlobalId, incomplete: &IncompleteRollbacks) {
+        self.user = Some((id, incomplete.clone()));
         let Resource { kind, name, .. } = &*self.resource;
-        self.xid = (!kind.is_last_resource()).then(|| RECIPE.xid(&id.branch(name.bqual())));
+        self.xid = (!kind.is_last_resource()).then(|| own_sql::xid(&id.branch(name.bqual())));
     }
 
     pub fn xid(&self) -> Option<&str> {
@@ -194,7 +199,7 @@ impl MysqlConnection {
     /// Begins a transaction that has this long. At least `checks` calls of [`Self::check`] are conclusive.
     pub async fn begin(&mut self, left: Duration, checks: usize) -> Result<(), Error> {
         self.spares = checks;
-        self.run(&RECIPE.begin(left, checks, self.xid())).await.result
+        self.run(&own_sql::begin(left, checks, self.xid())).await.result
     }
 
     /// Fails if the open transaction is not the one that was begun. After a read of an Aria table each check uses up a spare
@@ -203,9 +208,9 @@ impl MysqlConnection {
         if self.spares == 0 {
             return self.conn.ping().await;
         }
-        match self.run(&RECIPE.check(self.spares)).await {
+        match self.run(&own_sql::check(self.spares)).await {
             Run { answered: 1, result: Err(Error::Server(db_error)), .. }
-                if RECIPE.answer.no_savepoint.contains(&db_error.code) =>
+                if codes::NO_SAVEPOINT.contains(&db_error.code) =>
             {
                 self.spares -= 1;
                 Ok(())
@@ -260,16 +265,34 @@ impl MysqlConnection {
     pub async fn roll_back(mut self) -> Option<MysqlConnection> {
         // A value may have been refused because its column has another type now.
         self.column_types.forget();
-        timeout(DATABASE_COMMIT_WITHIN, self.send_rollback()).await.ok()?.ok()?;
+        timeout(DATABASE_COMMIT_WITHIN, self.roll_back_checked()).await.ok()?.ok()?;
         self.end().await
     }
 
+    /// Notes it if rows remain (P244). After a deadlock, the warning has come with the failed statement.
+    async fn roll_back_checked(&mut self) -> Result<(), Error> {
+        let was_incomplete = self.warns_of_incomplete_rollback().await?;
+        self.send_rollback().await?;
+        if was_incomplete || (self.conn.get_warnings() > 0 && self.warns_of_incomplete_rollback().await?) {
+            let query = format!("SELECT {}", script::may_repeat_rows(is_mariadb(&mut self.conn).await?));
+            if self.conn.query_first(query).await? != Some(true) {
+                self.user.iter().for_each(|(id, incomplete)| incomplete.insert(*id));
+            }
+        }
+        Ok(())
+    }
+
+    async fn warns_of_incomplete_rollback(&mut self) -> Result<bool, Error> {
+        let warnings: Vec<(String, u16, Vec<u8>)> = self.conn.query("SHOW WARNINGS").await?;
+        Ok(warnings.iter().any(|(_, code, _)| *code == script::INCOMPLETE_ROLLBACK))
+    }
+
     async fn send_rollback(&mut self) -> Result<(), Error> {
-        let Some(xid) = &self.xid else { return self.conn.query_drop(&RECIPE.transaction.roll_back).await };
-        let [end, roll_back] = RECIPE.roll_back_xa(xid);
+        let Some(xid) = &self.xid else { return self.conn.query_drop(script::ROLL_BACK).await };
+        let [end, roll_back] = own_sql::roll_back_xa(xid);
         self.conn.query_drop(end).await.ok();
         match self.conn.query_drop(roll_back).await {
-            Err(Error::Server(db_error)) if RECIPE.answer.no_branch.contains(&db_error.code) => Ok(()),
+            Err(Error::Server(db_error)) if codes::NO_BRANCH.contains(&db_error.code) => Ok(()),
             ended => ended,
         }
     }

@@ -19,8 +19,8 @@ use super::connection::MysqlConnection;
 use super::pool::MysqlPool;
 use crate::connect::mysql_text;
 use crate::fault::{has_ended, is_of_connection};
-use crate::recipe::RECIPE;
 use crate::run::Run;
+use crate::{codes, own_sql};
 
 /// The place of the marker row's statement in the last message, and of the commit.
 pub(super) const MARK: usize = 2;
@@ -70,7 +70,7 @@ impl DoneBranch {
 
     async fn decide(mut self) -> Decision {
         let (outcome, gtrid) = (self.connection.resource().table(OUTCOME_TABLE), self.id.to_gtrid().to_string());
-        let sql = RECIPE.commit(&outcome, &gtrid);
+        let sql = own_sql::commit(&outcome, &gtrid);
         let Ok(ended) = timeout(DATABASE_COMMIT_WITHIN, self.connection.run(&sql)).await else {
             return Decision::Uncertain { error: None };
         };
@@ -80,7 +80,7 @@ impl DoneBranch {
                 self.pool.idle.put_if(self.connection.end().await);
                 Decision::Committed
             }
-            (Verdict::Taken, _) => self.read_outcome(&RECIPE.read_outcome(&outcome, &gtrid)).await,
+            (Verdict::Taken, _) => self.read_outcome(&own_sql::read_outcome(&outcome, &gtrid)).await,
             (Verdict::RolledBack, Err(error)) => {
                 let resource = Arc::clone(self.connection.resource());
                 drop(self.connection.roll_back().await);
@@ -161,11 +161,11 @@ impl Verdict {
             Ok(()) if *answered == COMMIT + 1 => Verdict::Committed,
             Ok(()) => Verdict::Uncertain,
             Err(error) if is_of_connection(error) => Verdict::Uncertain,
-            Err(Error::Server(db_error)) if *answered == MARK && RECIPE.answer.taken.contains(&db_error.code) => {
+            Err(Error::Server(db_error)) if *answered == MARK && codes::TAKEN.contains(&db_error.code) => {
                 Verdict::Taken
             }
             Err(_) if *answered < COMMIT => Verdict::RolledBack,
-            Err(Error::Server(db_error)) if RECIPE.answer.rolled_back.contains(&db_error.code) => Verdict::RolledBack,
+            Err(Error::Server(db_error)) if codes::ROLLED_BACK.contains(&db_error.code) => Verdict::RolledBack,
             Err(_) => Verdict::Uncertain,
         }
     }

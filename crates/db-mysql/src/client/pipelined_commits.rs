@@ -17,7 +17,7 @@ use super::pipeline::is_command;
 use super::pool::MysqlPool;
 use crate::connect::mysql_text;
 use crate::fault::is_of_connection;
-use crate::recipe::RECIPE;
+use crate::own_sql;
 use crate::run::read;
 
 /// The transactions of one query, in order.
@@ -26,6 +26,7 @@ pub(super) struct Commits {
     sql: String,
     /// For each transaction, the number of statements in the query that precede its end.
     ends: Vec<usize>,
+    ids: Vec<GlobalId>,
 }
 
 impl Commits {
@@ -40,7 +41,7 @@ impl Commits {
             return commits;
         }
         connection.column_types.expire();
-        let begin = RECIPE.begin(until.saturating_duration_since(Instant::now()), 0, None);
+        let begin = own_sql::begin(until.saturating_duration_since(Instant::now()), 0, None);
         let outcome = connection.resource().table(OUTCOME_TABLE);
         for (id, work) in transactions {
             if work.iter().any(|bound| is_command(bound) || !connection.column_types.suffice_for(bound)) {
@@ -49,13 +50,14 @@ impl Commits {
             let executions: Option<Vec<_>> = work.iter().map(|bound| connection.execution(bound)).collect();
             let Some(mut parts) = executions else { break };
             parts.insert(0, begin.clone());
-            parts.push(RECIPE.commit(&outcome, &id.to_gtrid().to_string()));
+            parts.push(own_sql::commit(&outcome, &id.to_gtrid().to_string()));
             let whole = parts.join(";");
             if commits.sql.len() + whole.len() > connection.pipeline_bytes_max() {
                 break;
             }
             let before = commits.ends.last().map_or(0, |end| end + COMMIT + 1);
             commits.ends.push(before + begin.split(';').count() + work.len());
+            commits.ids.push(*id);
             commits.sql.extend([if before == 0 { "" } else { ";" }, &whole]);
         }
         commits
@@ -75,7 +77,11 @@ impl Commits {
         let decisions = self.judge(&connection.resource().name, answered, refusal.as_deref());
         match result {
             Ok(Ok(())) => pool.idle.put_if(connection.end().await),
-            Ok(Err(_)) if refusal.is_some() => pool.idle.put_if(connection.roll_back().await),
+            Ok(Err(_)) if refusal.is_some() => {
+                let committed = self.ends.partition_point(|end| answered > end + COMMIT);
+                self.ids.get(committed).into_iter().for_each(|id| connection.assign(*id, &pool.incomplete));
+                pool.idle.put_if(connection.roll_back().await);
+            }
             Ok(Err(_)) => pool.idle.close_idle(),
             // The reports do not wait for the kill. A fence stops the query too, at the next marker row (P12).
             Err(_) => drop(tokio::spawn(connection.kill())),

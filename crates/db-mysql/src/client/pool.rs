@@ -1,6 +1,7 @@
 //! A client process's connection pool for one MariaDB or MySQL resource.
 
-use std::sync::Arc;
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use async_trait::async_trait;
 use handfast_db::limits::DATABASE_CONNECT_WITHIN;
@@ -17,6 +18,17 @@ use super::pipelined_commits::Commits;
 #[derive(Debug, Default)]
 pub struct MysqlPool {
     pub(super) idle: IdleConnections<MysqlConnection>,
+    pub(super) incomplete: IncompleteRollbacks,
+}
+
+/// The transactions whose rollback has left rows (P244).
+#[derive(Debug, Clone, Default)]
+pub(super) struct IncompleteRollbacks(Arc<Mutex<BTreeSet<GlobalId>>>);
+
+impl IncompleteRollbacks {
+    pub fn insert(&self, id: GlobalId) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(id);
+    }
 }
 
 /// The application's own connection, and the channel that returns it.
@@ -37,13 +49,17 @@ impl ConnectionPool for MysqlPool {
                 None => MysqlConnection::connect(resource).await?,
             },
         };
-        connection.assign(id);
+        connection.assign(id, &self.incomplete);
         Ok(Box::new(MysqlBranch::new(connection, until, self, runtime.clone())))
     }
 
     async fn is_healthy(&self, resource: &Arc<Resource>) -> bool {
         // Close the connection immediately, because every failed message may cause this check.
         MysqlConnection::connect(resource).await.is_ok()
+    }
+
+    fn take_incomplete_rollback(&self, id: GlobalId) -> bool {
+        self.incomplete.0.lock().unwrap_or_else(PoisonError::into_inner).remove(&id)
     }
 
     fn pipeline<'a>(

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use super::connection::MysqlConnection;
 use super::pool::MysqlPool;
 use crate::connect::mysql_text;
-use crate::recipe::RECIPE;
+use crate::own_sql;
 
 /// If no statement has run yet, the transaction begins here with `begins_within` remaining.
 ///
@@ -26,8 +26,8 @@ pub async fn prepare(
     probes: &[String],
 ) -> Result<(), BranchFailure> {
     let resource = Arc::clone(connection.resource());
-    let xid = RECIPE.xid(&id.branch(resource.name.bqual()));
-    let sql = RECIPE.prepare(&resource.table(OUTCOME_TABLE), &id.to_gtrid().to_string(), &xid);
+    let xid = own_sql::xid(&id.branch(resource.name.bqual()));
+    let sql = own_sql::prepare(&resource.table(OUTCOME_TABLE), &id.to_gtrid().to_string(), &xid);
     let sql = [probes, &[sql]].concat().join("; ");
     let prepared = timeout(DATABASE_COMMIT_WITHIN, async {
         if let Some(left) = begins_within {

@@ -12,7 +12,7 @@ use super::session::Session;
 use crate::address::{AddressRefused, MysqlAddress};
 use crate::connect::ConnectError;
 use crate::limits::ENGINES_EXAMINED_FOR;
-use crate::recipe::RECIPE;
+use crate::script;
 use crate::tables::{Tables, quoted};
 use crate::xa;
 
@@ -91,7 +91,7 @@ async fn look(target: Target<'_>, secrets: &Secrets, findings: &mut Vec<Finding>
 
 async fn two_phase(session: &mut Session, findings: &mut Vec<Finding>) -> Result<(), Failure> {
     findings.push(Finding::when(
-        session.conn.query_first(format!("SELECT {}", RECIPE.xa.is_detached)).await? == Some(true),
+        session.conn.query_first(format!("SELECT {}", script::IS_DETACHED)).await? == Some(true),
         "any session can end a prepared branch",
         "xa_detach_on_prepare is off: Handfast cannot end a branch that a client has prepared",
         "run SET PERSIST xa_detach_on_prepare = ON",
@@ -111,7 +111,8 @@ async fn two_phase(session: &mut Session, findings: &mut Vec<Finding>) -> Result
 async fn settings(session: &mut Session, findings: &mut Vec<Finding>) -> Result<(), Failure> {
     let sql = format!(
         "SELECT {}, {}, @@GLOBAL.innodb_flush_log_at_trx_commit, @@GLOBAL.sync_binlog",
-        RECIPE.condition.takes_writes, RECIPE.condition.is_flushed
+        script::TAKES_WRITES,
+        script::IS_FLUSHED
     );
     let found: Option<(bool, bool, u64, u64)> = session.conn.query_first(sql).await?;
     let (takes_writes, is_flushed, flush, sync_binlog) = found.unwrap_or_default();

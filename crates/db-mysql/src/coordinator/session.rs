@@ -12,8 +12,8 @@ use uuid::Uuid;
 use super::failure::{Failure, NO_TABLE};
 use crate::address::MysqlAddress;
 use crate::connect::connect;
-use crate::recipe::RECIPE;
 use crate::run::{Run, run};
+use crate::script;
 use crate::tables::Tables;
 
 #[derive(Debug)]
@@ -50,7 +50,7 @@ impl Session {
     }
 
     pub async fn check_writable(&mut self) -> Result<(), Failure> {
-        let takes_writes = self.conn.query_first(format!("SELECT {}", RECIPE.condition.takes_writes)).await?;
+        let takes_writes = self.conn.query_first(format!("SELECT {}", script::TAKES_WRITES)).await?;
         if takes_writes == Some(true) { Ok(()) } else { Err(Failure::Unfit) }
     }
 

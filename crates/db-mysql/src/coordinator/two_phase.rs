@@ -9,9 +9,9 @@ use mysql_async::prelude::Queryable;
 
 use super::failure::Failure;
 use super::session::Session;
-use crate::recipe::RECIPE;
 use crate::tables::Tables;
 use crate::xa;
+use crate::{codes, own_sql};
 
 /// Lists the resource's prepared branches that have the coordinator's id, oldest first (D9).
 pub async fn scan(session: &mut Session, resource: &Resource, coordinator: CoordinatorId) -> Result<Vec<Xid>, Failure> {
@@ -35,9 +35,9 @@ pub async fn finish(
         Outcome::Committed => "COMMIT",
         Outcome::RolledBack => "ROLLBACK",
     };
-    match session.conn.query_drop(format!("XA {verb} {}", RECIPE.xid(&xid))).await {
+    match session.conn.query_drop(format!("XA {verb} {}", own_sql::xid(&xid))).await {
         Ok(()) => Ok(ResourceResponse::Done),
-        Err(Error::Server(db_error)) if RECIPE.answer.no_branch.contains(&db_error.code) => {
+        Err(Error::Server(db_error)) if codes::NO_BRANCH.contains(&db_error.code) => {
             Ok(match (outcome, has_committed(session, resource, id).await?) {
                 (Outcome::Committed, true) | (Outcome::RolledBack, false) => ResourceResponse::Done,
                 (Outcome::Committed, false) => ResourceResponse::Heuristic(Heuristic::Hazard),
@@ -53,10 +53,10 @@ async fn has_committed(session: &mut Session, resource: &Resource, id: GlobalId)
     // A replica may lack both the branch and its row.
     session.check_writable().await?;
     let tables = Tables::of(resource);
-    let lock = RECIPE.lock_outcome(&tables.outcome, &id.to_gtrid().to_string());
+    let lock = own_sql::lock_outcome(&tables.outcome, &id.to_gtrid().to_string());
     let has_committed = match session.conn.query_first::<String, _>(lock).await {
         Ok(outcome) => outcome.as_deref() == Some(COMMITTED),
-        Err(Error::Server(db_error)) if RECIPE.answer.locked.contains(&db_error.code) => {
+        Err(Error::Server(db_error)) if codes::LOCKED.contains(&db_error.code) => {
             return Err(Failure::Held { id });
         }
         Err(error) => return Err(error.into()),

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::TryStreamExt;
 use futures_util::future::{join, join_all, join3};
@@ -23,8 +24,8 @@ use crate::connect::{
     Canceller, ConnectError, Connected, Notices, Pooled, Target, config_of, connect, dropped_option, is_pooled,
     is_proxied,
 };
-use crate::limits::IDLE_CONNECTION_AGE_MAX;
-use crate::recipe::RECIPE;
+use crate::limits::{IDLE_CONNECTION_AGE_MAX, IDLE_GRACE};
+use crate::own_sql;
 
 /// Makes a backend that waits for a lock notice that its client is gone. Otherwise restarted clients can fill all
 /// connection slots behind a prepared transaction, and the coordinator cannot connect to end it. PostgreSQL 13 lacks the
@@ -77,6 +78,10 @@ pub struct PostgresConnection {
     pub(super) has_called: bool,
     /// SQL that restores the user with which the session was verified, undoing any `SET ROLE`.
     own_user: String,
+    /// The session's own `idle_in_transaction_session_timeout`, unless it is off.
+    idle_limit: Option<Duration>,
+    /// The time at which the transaction that has the connection stops waiting.
+    pub(super) until: Option<Instant>,
     /// The session only read and wrote rows, so the next transaction finds it like a new one.
     is_clean: bool,
     pub buffers: Buffers,
@@ -115,13 +120,13 @@ impl PostgresConnection {
         }
         connection.is_read_only = !is_proxied;
         connection.check().await?;
-        let set = RECIPE.prepare_mark(&resource.table(marker::OUTCOME_TABLE));
+        let set = own_sql::prepare_mark(&resource.table(marker::OUTCOME_TABLE));
         connection.configure(&set).await.map_err(database)?;
         Ok(connection)
     }
 
     async fn configure(&self, sql: &str) -> Result<(), Error> {
-        let sql = if self.is_read_only { &format!("{sql}; {}", RECIPE.session.set) } else { sql };
+        let sql = if self.is_read_only { &format!("{sql}; {}", own_sql::READ_ONLY) } else { sql };
         let run = |sql| self.client.batch_execute(sql);
         // A server on Windows refuses the last two, and a broken connection fails its next statement.
         join3(run(sql), run(CHECK_CONNECTION), run(KEEPALIVES)).await.0
@@ -171,7 +176,9 @@ impl PostgresConnection {
             type_checks: TypeChecks::default(),
             due_checks: Vec::new(),
             has_called: false,
-            own_user: RECIPE.transaction.own_user.clone(),
+            own_user: own_sql::OWN_USER.to_owned(),
+            idle_limit: None,
+            until: None,
             is_clean: true,
             buffers: Buffers::default(),
             idle_since: Instant::now(),
@@ -205,11 +212,12 @@ impl PostgresConnection {
 
     /// Checks that this is the registered database (P3), that it takes writes, and that no transaction is open. If none is open,
     /// the transaction of this statement began together with it.
-    async fn check(&self) -> Result<(), JoinError> {
+    async fn check(&mut self) -> Result<(), JoinError> {
         let sql = format!(
             "SELECT (SELECT resource_id::text FROM {}), pg_catalog.pg_is_in_recovery() \
              OR pg_catalog.current_setting('transaction_read_only') = 'on', \
-             pg_catalog.transaction_timestamp() = pg_catalog.statement_timestamp()",
+             pg_catalog.transaction_timestamp() = pg_catalog.statement_timestamp(), \
+             pg_catalog.date_part('epoch', pg_catalog.current_setting('idle_in_transaction_session_timeout')::interval)",
             self.resource.table(marker::RESOURCE_TABLE)
         );
         let wrong = |found| JoinError::Wrong { expected: self.resource.id, found };
@@ -237,6 +245,8 @@ impl PostgresConnection {
         if row.get(2) != Some("t") {
             return Err(JoinError::TransactionOpen);
         }
+        let seconds = row.get(3).and_then(|seconds| seconds.parse().ok()).filter(|seconds| *seconds > 0.0);
+        self.idle_limit = seconds.map(Duration::from_secs_f64);
         Ok(())
     }
 
@@ -273,9 +283,11 @@ impl PostgresConnection {
         self.own_statements.as_ref()
     }
 
-    /// Begins a transaction.
+    /// Begins a transaction, which the database ends if this process freezes (P243).
     pub async fn begin(&self) -> Result<(), Error> {
-        self.client.batch_execute(&RECIPE.transaction.begin).await
+        let limit = self.until.map(|until| until.saturating_duration_since(Instant::now()) + IDLE_GRACE);
+        let limit = limit.filter(|limit| self.idle_limit.is_none_or(|own| *limit < own));
+        self.client.batch_execute(&own_sql::begin(limit)).await
     }
 
     /// Runs `work`, after BEGIN if `is_due`. A read-only session pipelines the two, because `work` cannot change a
@@ -320,9 +332,9 @@ impl PostgresConnection {
     pub fn marker_row(&self, gtrid: &Gtrid) -> String {
         let gtrid = literal(&format!("\\x{gtrid}"));
         if self.is_plain() {
-            RECIPE.execute_mark(&gtrid)
+            own_sql::execute_mark(&gtrid)
         } else {
-            RECIPE.mark(&self.resource.table(marker::OUTCOME_TABLE), &gtrid)
+            own_sql::mark(&self.resource.table(marker::OUTCOME_TABLE), &gtrid)
         }
     }
 
@@ -418,7 +430,7 @@ impl PostgresConnection {
         // A statement may have failed because its plan is stale.
         self.type_checks = TypeChecks::default();
         self.statements.clear();
-        match timeout(DATABASE_COMMIT_WITHIN, self.client.batch_execute(&RECIPE.transaction.roll_back)).await {
+        match timeout(DATABASE_COMMIT_WITHIN, self.client.batch_execute("ROLLBACK")).await {
             Ok(Ok(())) => self.end(),
             Ok(Err(_)) | Err(_) => {
                 self.abort();

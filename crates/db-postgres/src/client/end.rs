@@ -29,7 +29,7 @@ use tokio_postgres::error::{Severity, SqlState};
 use super::connection::{MARK, PostgresConnection, literal};
 use super::fault::{Refusal, StatementStage, is_of_schema, postgres_text};
 use super::pool::PostgresPool;
-use crate::recipe::RECIPE;
+use crate::{own_sql, script};
 
 /// A branch whose work is done.
 #[derive(Debug)]
@@ -90,7 +90,7 @@ impl DoneBranch {
     async fn decide(mut self) -> Decision {
         let ended = match self.ended.take() {
             Some(ended) => Ok(ended),
-            None => timeout(DATABASE_COMMIT_WITHIN, self.mark_and(&RECIPE.transaction.commit)).await,
+            None => timeout(DATABASE_COMMIT_WITHIN, self.mark_and("COMMIT")).await,
         };
         let connection = self.connection;
         match ended {
@@ -124,7 +124,7 @@ impl DoneBranch {
     pub async fn prepare(self) -> Result<(), BranchFailure> {
         let resource = Arc::clone(self.connection.resource());
         let name = PreparedName { id: self.id, resource: resource.name.clone() };
-        let end = RECIPE.prepare(&name.to_string());
+        let end = script::prepare(&name);
         let failure = match timeout(DATABASE_COMMIT_WITHIN, self.mark_and(&end)).await {
             Ok(Ok(())) => {
                 self.pool.put_ended(self.connection);
@@ -154,7 +154,7 @@ impl DoneBranch {
 
     async fn mark_and(&self, end: &str) -> Result<(), EndFailure> {
         let mark = self.connection.marker_row(&self.id.to_gtrid());
-        let (deferred, own_user) = (&RECIPE.transaction.deferred, self.connection.own_user());
+        let (deferred, own_user) = (script::DEFERRED, self.connection.own_user());
         let run = self.connection.run(&format!("{deferred}; {own_user}; {mark}; {end}")).await;
         judge(&self.connection, run.result, &run.rows)
     }
@@ -225,10 +225,10 @@ async fn examine(connection: &mut PostgresConnection) -> Result<(), BranchFailur
     let look = format!(
         "SELECT {}, pg_catalog.to_regclass({}) IS NOT NULL, \
          EXISTS (SELECT FROM pg_catalog.pg_prepared_statements WHERE name = '{MARK}')",
-        RECIPE.condition.is_begun,
+        own_sql::IS_BEGUN,
         literal(&table)
     );
-    let run = connection.run(&format!("{}; {}; {look}", RECIPE.transaction.deferred, connection.own_user())).await;
+    let run = connection.run(&format!("{}; {}; {look}", script::DEFERRED, connection.own_user())).await;
     match (run.result, run.row) {
         (Ok(()), Some(row)) if row.get(0) != Some("t") => {
             Err(not_to_commit(&resource.name, "a statement ended the database transaction".to_owned()))

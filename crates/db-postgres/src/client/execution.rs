@@ -10,8 +10,8 @@ use tokio_postgres::{Client, Error, Statement};
 use super::fault::StatementStage;
 use super::pipeline::Pipeline;
 use crate::limits::{PIPELINE_STATEMENTS_MAX, SYNCED_STATEMENTS_MAX};
-use crate::recipe::RECIPE;
 use crate::values::Query;
+use crate::{own_sql, script};
 
 /// A prepared statement with the values of one message.
 #[derive(Debug)]
@@ -33,9 +33,9 @@ pub(super) struct OwnStatements {
 
 impl OwnStatements {
     pub async fn prepare(client: &Client, resource: &Resource) -> Result<OwnStatements, Error> {
-        let (recipe, mark) = (&RECIPE.transaction, RECIPE.mark(&resource.table(marker::OUTCOME_TABLE), "$1"));
-        let begin = recipe.begin.split("; ");
-        let end = [&*recipe.deferred].into_iter().chain(recipe.own_user.split("; ")).chain([&*mark, &*recipe.commit]);
+        let mark = own_sql::mark(&resource.table(marker::OUTCOME_TABLE), "$1");
+        let begin = own_sql::BEGIN.split("; ");
+        let end = [script::DEFERRED].into_iter().chain(own_sql::OWN_USER.split("; ")).chain([&*mark, "COMMIT"]);
         let texts: Vec<&str> = begin.clone().chain(end).collect();
         let mut statements = try_join_all(texts.into_iter().map(|sql| client.prepare(sql))).await?;
         let end = statements.split_off(begin.count());

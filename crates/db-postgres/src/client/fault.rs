@@ -1,11 +1,11 @@
-//! Classifies PostgreSQL errors (P22) with the lists in `recipe.toml`. The lists cannot be complete, because functions
+//! Classifies PostgreSQL errors (P22) with the lists of [`crate::codes`]. The lists cannot be complete, because functions
 //! and foreign servers raise their own codes.
 
 use handfast_db::{ErrorClass, Fault, ReportedError, is_listed};
 use handfast_protocol::Blame;
 use tokio_postgres::error::DbError;
 
-use crate::recipe::RECIPE;
+use crate::codes;
 
 /// The stage of a statement when PostgreSQL refused it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,18 +30,17 @@ const CONFLICTS: [&str; 2] = ["40001", "40P01"];
 
 const INSUFFICIENT_PRIVILEGE: &str = "42501";
 
-fn begins(list: &[String], code: &str) -> bool {
+fn begins(list: &[&str], code: &str) -> bool {
     list.iter().any(|begin| code.starts_with(begin))
 }
 
 /// The fault by the SQLSTATE alone.
 pub fn of_sqlstate(code: &str) -> Fault {
-    let lists = &RECIPE.blame;
-    if begins(&lists.cut, code) {
+    if begins(codes::CUT, code) {
         Fault::Cut
-    } else if begins(&lists.world, code) {
+    } else if begins(codes::WORLD, code) {
         Fault::World
-    } else if begins(&lists.message, code) {
+    } else if begins(codes::MESSAGE, code) {
         Fault::Message
     } else {
         Fault::Unlisted
@@ -71,9 +70,9 @@ impl<'e> From<&'e DbError> for Refusal<'e> {
 impl Refusal<'_> {
     /// The fault by the lists alone. `is_of_work`: a statement or a function refused, and not the end of the transaction.
     fn listed(self, is_of_work: bool) -> Fault {
-        if RECIPE.blame.refuses_all.iter().any(|name| name == self.routine) {
+        if codes::REFUSES_ALL.iter().any(|name| *name == self.routine) {
             Fault::World
-        } else if is_of_work && begins(&RECIPE.blame.unlisted, self.code) {
+        } else if is_of_work && begins(codes::UNLISTED, self.code) {
             Fault::Unlisted
         } else {
             of_sqlstate(self.code)
@@ -87,27 +86,27 @@ impl Refusal<'_> {
 
     /// Whether a command that takes no values is wrong if it gets this refusal.
     pub fn is_of_command(self) -> bool {
-        begins(&RECIPE.blame.command, self.code) && !RECIPE.blame.refuses_all.iter().any(|name| name == self.routine)
+        begins(codes::COMMAND, self.code) && !codes::REFUSES_ALL.iter().any(|name| *name == self.routine)
     }
 
     pub fn fault(self, stage: StatementStage) -> Fault {
         let is_of_work = stage != StatementStage::End || self.is_inside;
         let listed = self.listed(is_of_work);
-        if begins(&RECIPE.blame.statement, self.code) {
+        if begins(codes::STATEMENT, self.code) {
             return Fault::Statement;
         }
         if self.code == INSUFFICIENT_PRIVILEGE {
-            return if RECIPE.blame.refuses_rows.iter().any(|name| name == self.routine) {
+            return if codes::REFUSES_ROWS.iter().any(|name| *name == self.routine) {
                 Fault::Message
             } else {
                 Fault::Statement
             };
         }
-        let is_of_text = !self.is_inside && begins(&RECIPE.blame.text, self.code);
+        let is_of_text = !self.is_inside && begins(codes::TEXT, self.code);
         let is_stale_plan = !self.is_inside && self.code == FEATURE_NOT_SUPPORTED;
         match (stage, listed) {
             (StatementStage::Read, Fault::Message) => Fault::Statement,
-            (StatementStage::Read, Fault::Unlisted) if begins(&RECIPE.blame.unlisted, self.code) => Fault::Statement,
+            (StatementStage::Read, Fault::Unlisted) if begins(codes::UNLISTED, self.code) => Fault::Statement,
             (StatementStage::Read, Fault::Cut) if self.code == FEATURE_NOT_SUPPORTED => Fault::Statement,
             // No message value was bound yet.
             (StatementStage::Read, Fault::Unlisted) => Fault::World,
@@ -128,7 +127,7 @@ fn is_listed_as_schema(code: &str, routine: &str, message: &str) -> bool {
     // PostgreSQL quotes a refused value after a colon. The value must not match an entry.
     let message = message.split_once(": \"").map_or(message, |(words, _)| words);
     // A malformed JSON path has the code and the first words of invalid SQL.
-    is_listed(&RECIPE.blame.schema, code, &format!("{routine} {message}")) && !message.contains("of jsonpath input")
+    is_listed(codes::SCHEMA, code, &format!("{routine} {message}")) && !message.contains("of jsonpath input")
 }
 
 pub fn classify(error: ReportedError<'_>) -> Option<ErrorClass> {
@@ -136,15 +135,15 @@ pub fn classify(error: ReportedError<'_>) -> Option<ErrorClass> {
     // Each entry with a text has another with its routine, except that of a missing object.
     let needs_text = is_withheld && (routine.is_empty() || code == UNDEFINED_OBJECT);
     let is_of_schema =
-        is_listed_as_schema(code, routine, message) || (needs_text && error.may_be_listed(&RECIPE.blame.schema, code));
+        is_listed_as_schema(code, routine, message) || (needs_text && error.may_be_listed(codes::SCHEMA, code));
     Some(match (Refusal { code, routine, is_inside: false }).listed(true) {
         _ if code.is_empty() => return None,
         // An outdated plan fails once on each connection, whatever the message.
         Fault::World | Fault::Cut if is_of_schema => ErrorClass::Storage,
         _ if is_of_schema => ErrorClass::Schema,
         _ if CONFLICTS.contains(&code) => ErrorClass::Conflict,
-        _ if begins(&RECIPE.blame.misuse, code) => ErrorClass::Misuse,
-        _ if begins(&RECIPE.blame.session_limit, code) => ErrorClass::SessionLimit,
+        _ if begins(codes::MISUSE, code) => ErrorClass::Misuse,
+        _ if begins(codes::SESSION_LIMIT, code) => ErrorClass::SessionLimit,
         Fault::Cut => ErrorClass::Timeout,
         Fault::World => ErrorClass::Environment,
         Fault::Message => ErrorClass::Value,

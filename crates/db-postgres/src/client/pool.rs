@@ -31,11 +31,12 @@ pub struct LentClient(pub Client, pub oneshot::Sender<Client>);
 #[async_trait]
 impl ConnectionPool for PostgresPool {
     async fn join(self: Arc<Self>, joining: Joining<'_>) -> Result<Box<dyn DatabaseBranch>, JoinError> {
-        let Joining { resource, lent, runtime, .. } = joining;
-        let (connection, is_due) = match lent {
+        let Joining { resource, lent, until, runtime, .. } = joining;
+        let (mut connection, is_due) = match lent {
             Some(lent) => {
                 let LentClient(client, back) = *lent.downcast().map_err(|_| JoinError::Broken)?;
-                let connection = PostgresConnection::lend(resource, client, back).await?;
+                let mut connection = PostgresConnection::lend(resource, client, back).await?;
+                connection.until = Some(until);
                 connection.begin().await.map_err(|cause| JoinError::Database(cause.into()))?;
                 (connection, false)
             }
@@ -44,6 +45,7 @@ impl ConnectionPool for PostgresPool {
                 None => (PostgresConnection::connect(resource).await?, true),
             },
         };
+        connection.until = Some(until);
         Ok(Box::new(PostgresBranch::new(connection, is_due, self, runtime.clone())))
     }
 

@@ -1,9 +1,9 @@
-//! Classifies SQLite errors (P22) with the lists in `recipe.toml`.
+//! Classifies SQLite errors (P22) with the lists of [`crate::codes`].
 
 use handfast_db::{ErrorClass, Fault, ReportedError, is_listed};
 use handfast_protocol::Blame;
 
-use crate::recipe::RECIPE;
+use crate::codes;
 
 /// Returns whether a SQLite error counts against the current message. Errors from a busy, locked, full, unreadable or
 /// unreachable file do not, and nor does a missing table or column.
@@ -22,15 +22,14 @@ pub fn is_of_schema(error: &rusqlite::Error) -> bool {
 }
 
 fn is_schema_error(code: i32, message: &str) -> bool {
-    // Only punctuation tells invalid SQL from a malformed full-text query, and a recipe's lists can have only words.
+    // Only punctuation tells invalid SQL from a malformed full-text query, and the lists can have only words.
     let is_invalid_sql = code == rusqlite::ffi::SQLITE_ERROR && message.contains("\": syntax error");
-    is_invalid_sql || is_listed(&RECIPE.blame.schema, &code.to_string(), message)
+    is_invalid_sql || is_listed(codes::SCHEMA, &code.to_string(), message)
 }
 
 pub fn classify(error: ReportedError<'_>) -> Option<ErrorClass> {
     let code = error.number? & 0xFF;
-    let is_of_schema =
-        is_schema_error(code, error.message) || error.may_be_listed(&RECIPE.blame.schema, &code.to_string());
+    let is_of_schema = is_schema_error(code, error.message) || error.may_be_listed(codes::SCHEMA, &code.to_string());
     Some(match of_result_code(code, true) {
         Fault::World if is_of_schema => ErrorClass::Storage,
         _ if is_of_schema => ErrorClass::Schema,
@@ -59,14 +58,14 @@ pub fn of_sqlite(error: &rusqlite::Error, is_readable: bool) -> Fault {
 }
 
 fn of_result_code(extended: i32, is_readable: bool) -> Fault {
-    let (lists, code) = (&RECIPE.blame, extended & 0xFF);
-    if lists.cut.contains(&code) {
+    let code = extended & 0xFF;
+    if codes::CUT.contains(&code) {
         Fault::Cut
-    } else if lists.world.contains(&code) {
+    } else if codes::WORLD.contains(&code) {
         Fault::World
-    } else if lists.message.contains(&code) {
+    } else if codes::MESSAGE.contains(&code) {
         Fault::Message
-    } else if lists.statement.contains(&code) {
+    } else if codes::STATEMENT.contains(&code) {
         if is_readable { Fault::Message } else { Fault::Statement }
     } else {
         Fault::Unlisted

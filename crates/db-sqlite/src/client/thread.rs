@@ -21,7 +21,7 @@ use super::{fault, rows};
 use crate::column_type::{ColumnType, ColumnTypes};
 use crate::file_identity::FileIdentity;
 use crate::limits::{SQLITE_BUSY_TIMEOUT, SQLITE_COMMANDS_MAX, SQLITE_COMMIT_ATTEMPTS};
-use crate::recipe::RECIPE;
+use crate::{codes, own_sql, script};
 
 type Reply<T> = oneshot::Sender<T>;
 
@@ -125,7 +125,7 @@ fn open_file(resource: &Resource) -> Result<Connection, JoinError> {
         let connection = Connection::open_with_flags(path, flags)?;
         connection.busy_timeout(SQLITE_BUSY_TIMEOUT)?;
         // Changing the mode can fail if the file is busy or does not support WAL. EXTRA then makes commits durable.
-        drop(connection.query_row(&RECIPE.session.journal, [], |_| Ok(())));
+        drop(connection.query_row(own_sql::JOURNAL, [], |_| Ok(())));
         crate::wal_files::share_with_group(&connection);
         // The default depends on how the library was built.
         connection.pragma_update(None, "foreign_keys", true)?;
@@ -188,11 +188,11 @@ fn make_durable(connection: &Connection) -> rusqlite::Result<(i64, i64)> {
     connection.busy_timeout(SQLITE_BUSY_TIMEOUT)?;
     let mode: String = connection.pragma_query_value(None, "journal_mode", |row| row.get(0))?;
     let (wanted, set) = match mode.eq_ignore_ascii_case("wal") {
-        true => (FULL, &RECIPE.session.flushed_in_wal),
-        false => (EXTRA, &RECIPE.session.flushed_elsewhere),
+        true => (FULL, own_sql::FLUSHED_IN_WAL),
+        false => (EXTRA, own_sql::FLUSHED_ELSEWHERE),
     };
     connection.execute_batch(set)?;
-    connection.execute_batch(&RECIPE.session.through_caches)?;
+    connection.execute_batch(&script::THROUGH_CACHES.join("; "))?;
     Ok((wanted, synchronous(connection)?))
 }
 
@@ -219,7 +219,7 @@ impl Worker {
     fn run(mut self, mut commands: mpsc::Receiver<Command>) {
         while let Some(command) = commands.blocking_recv() {
             match command {
-                Command::Begin { reply } => drop(reply.send(self.connection.execute_batch(&RECIPE.transaction.begin))),
+                Command::Begin { reply } => drop(reply.send(self.connection.execute_batch(script::BEGIN))),
                 Command::Execute { sql, params, reply } => drop(reply.send(self.execute(&sql, params))),
                 Command::Query { sql, params, reply } => drop(reply.send(self.query(&sql, params))),
                 Command::Run { statements, finished, reply } => {
@@ -315,7 +315,7 @@ impl Worker {
         }
         let inserted = self
             .connection
-            .prepare_cached(&RECIPE.transaction.mark)
+            .prepare_cached(own_sql::MARK)
             .and_then(|mut statement| statement.execute([id.to_bytes().as_slice()]));
         match inserted {
             Ok(_) => Ok(()),
@@ -351,7 +351,7 @@ impl Worker {
     fn commit_patiently(&self) -> rusqlite::Result<()> {
         let mut attempt = 1;
         loop {
-            match self.connection.execute_batch(&RECIPE.transaction.commit) {
+            match self.connection.execute_batch("COMMIT") {
                 Err(error)
                     if is_busy(&error) && !self.connection.is_autocommit() && attempt < SQLITE_COMMIT_ATTEMPTS =>
                 {
@@ -365,11 +365,7 @@ impl Worker {
     }
 
     fn roll_back(&self) -> rusqlite::Result<()> {
-        if self.connection.is_autocommit() {
-            Ok(())
-        } else {
-            self.connection.execute_batch(&RECIPE.transaction.roll_back)
-        }
+        if self.connection.is_autocommit() { Ok(()) } else { self.connection.execute_batch("ROLLBACK") }
     }
 }
 
@@ -380,5 +376,5 @@ fn is_busy(error: &rusqlite::Error) -> bool {
 /// Whether the opposite row is there. No other key can clash in that INSERT.
 fn is_fence(error: &rusqlite::Error) -> bool {
     let code = error.sqlite_error().map(|error| error.extended_code);
-    code.is_some_and(|code| RECIPE.answer.fenced.contains(&code))
+    code.is_some_and(|code| codes::FENCED.contains(&code))
 }

@@ -15,8 +15,8 @@ use super::network::check_local;
 use super::tables::{SELECT_RESOURCE_ID, TABLE_EXISTS};
 use crate::file_identity::FileIdentity;
 use crate::limits::{CHECKPOINT_WAITS_FOR, WAL_PAGES_TARGET};
-use crate::recipe::RECIPE;
 use crate::wal_files::share_with_group;
+use crate::{own_sql, script};
 
 #[derive(Debug)]
 pub struct DatabaseFile {
@@ -58,14 +58,13 @@ impl DatabaseFile {
     /// Makes every commit flush (P13), and reads the setting back. In WAL mode FULL flushes the WAL. If WAL is not possible,
     /// EXTRA also flushes the directory from which the rollback journal is deleted.
     pub fn make_durable(&self) -> Result<(), Failure> {
-        let recipe = &RECIPE.session;
-        let journal: String = self.connection.query_row(&recipe.journal, [], |row| row.get(0))?;
+        let journal: String = self.connection.query_row(own_sql::JOURNAL, [], |row| row.get(0))?;
         let (set, level, wanted) = match journal.eq_ignore_ascii_case("wal") {
-            true => (&recipe.flushed_in_wal, 2, "FULL"),
-            false => (&recipe.flushed_elsewhere, 3, "EXTRA"),
+            true => (own_sql::FLUSHED_IN_WAL, 2, "FULL"),
+            false => (own_sql::FLUSHED_ELSEWHERE, 3, "EXTRA"),
         };
         self.connection.execute_batch(set)?;
-        self.connection.execute_batch(&recipe.through_caches)?;
+        self.connection.execute_batch(&script::THROUGH_CACHES.join("; "))?;
         let found: i64 = self.connection.query_row("PRAGMA synchronous", [], |row| row.get(0))?;
         match found == level {
             true => Ok(()),

@@ -108,7 +108,7 @@ impl<'a> Sends<'a> {
         };
         let (messages, keys) = all.into_iter().map(with_digest).unzip();
         let options = fault.iter().fold(SendOptions::new().each_key(keys).each_at(&times), SendOptions::rejected);
-        let Err(error) = self.transaction.send_batch_with(route, messages, options).await else {
+        let Err(error) = self.transaction.try_send_batch(route, messages, options).await else {
             self.has_sent |= fault.is_none();
             return Ok(Ok(()));
         };

@@ -91,7 +91,7 @@ impl Forwarding<'_> {
                 let sending = async {
                     if !with_commit {
                         let options = SendOptions::new().each_key(keys);
-                        return transaction.send_batch_with(queue.as_str(), messages, options).await.map(drop);
+                        return transaction.try_send_batch(queue.as_str(), messages, options).await.map(drop);
                     }
                     for (message, key) in messages.into_iter().zip(keys) {
                         match key {

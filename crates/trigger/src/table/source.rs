@@ -224,7 +224,7 @@ impl TableSource {
             let (messages, keys): (Vec<_>, Vec<_>) = sends.drain(..fitting).unzip();
             for queue in self.destination.queues.split(',') {
                 let options = self.destination.options().each_key(keys.clone());
-                transaction.send_batch_with(queue, messages.clone(), options).await?;
+                transaction.try_send_batch(queue, messages.clone(), options).await?;
             }
         }
         Ok(())

@@ -147,8 +147,8 @@ async fn postgres_refuses_what_would_split_the_transaction() -> anyhow::Result<(
     postgres.psql(BOOKING)?;
     let (hf, pool) = (server.client(), PgPool::connect(&postgres.url()).await?);
     for (sql, error, rows) in [
-        ("insert into booking values ('bad')", "has ignored its error", "0"),
-        ("commit", "later statements have committed", "1"),
+        ("insert into booking values ('bad')", "has caught an error", "0"),
+        ("commit", "Committed rows stay", "1"),
     ] {
         let mut tx = hf.begin().await?;
         tx.send("shipments", Message::text("lamp")).await?;
@@ -165,7 +165,7 @@ async fn postgres_refuses_what_would_split_the_transaction() -> anyhow::Result<(
     postgres.psql("create database other")?;
     let other = PgPool::connect_with((*pool.connect_options()).clone().database("other")).await?;
     let error = hf.begin().await?.join("shop", &other).await.unwrap_err();
-    assert!(error.to_string().contains("not the registered database"), "{error}");
+    assert!(error.to_string().contains("another database than the registered one"), "{error}");
 
     let mut tx = hf.begin().await?;
     let db = tx.join_isolated("shop", &pool, Isolation::Serializable).await?;

@@ -232,6 +232,31 @@ const RULES: &[(&str, &str, &[&str])] = &[
         &["tests/e2e/trigger/mariadb.rs::p229_messages_wait_while_a_table_cannot_roll_back"],
     ),
     (
+        "P241",
+        "a pooler loses the response to a commit, and the message returns although its row is stored",
+        &["crates/server/src/rpc/blame.rs::p241_only_an_error_that_proves_a_rollback_spares_the_query_of_the_database"],
+    ),
+    (
+        "P242",
+        "a helper of the handler commits, and half of the work is stored",
+        &["tests/e2e/script.rs::p242_a_join_refuses_a_commit_and_leaves_its_session_as_it_was"],
+    ),
+    (
+        "P243",
+        "a frozen client keeps its locks for ever",
+        &["tests/e2e/script.rs::p243_the_database_ends_an_idle_join_and_keeps_a_lower_limit"],
+    ),
+    (
+        "P244",
+        "each attempt repeats those rows, unnoticed",
+        &["tests/e2e/trigger/mariadb.rs::p244_rows_that_a_rollback_leaves_make_a_dead_letter_and_pause_the_queue"],
+    ),
+    (
+        "P246",
+        "an order is booked, and never shipped",
+        &["client/tests/client/transaction.rs::p246_a_commit_after_a_refused_send_rolls_back"],
+    ),
+    (
         "S47",
         "whoever is on the network path reads the rows and the password",
         &[

@@ -65,6 +65,16 @@ async fn execute(tx: &mut Transaction, is_within: bool, sql: &str) -> HandlerRes
     }
 }
 
+/// A function of a web application, which knows nothing of the handler.
+async fn book_beside(queue: &str, body: &str) -> HandlerResult {
+    let (hf, mut db) = (Handfast::connect(&var("HANDFAST_SERVER")?).await?, Unpooled.begin().await?);
+    let mut tx = hf.within(&var("WORKER_RESOURCE")?, &mut db, |db, sql| Box::pin(db.execute(sql))).await?;
+    db.execute(&format!("insert into booking (body) values ('{body}')")).await?;
+    tx.send(queue, Message::text(body)).await?;
+    tx.prepare(&mut db, |db, sql| Box::pin(db.execute(sql))).await?;
+    Unpooled::commit(db).await
+}
+
 async fn obey(tx: &mut Transaction, message: &Received, is_within: bool) -> HandlerResult {
     if is_within {
         own_connection(tx).await?;
@@ -98,6 +108,14 @@ async fn obey(tx: &mut Transaction, message: &Received, is_within: bool) -> Hand
                     .send_with(queue, Message::text(body), SendOptions::new().when_full(when_full))
                     .await?
                     .to_string();
+            }
+            ("try-send", rest) => {
+                let (queue, body) = rest.split_once(' ').ok_or("try-send needs a queue and a body")?;
+                tx.send(queue, Message::text(body)).await.ok();
+            }
+            ("within", rest) => {
+                let (queue, body) = rest.split_once(' ').ok_or("within needs a queue and a body")?;
+                book_beside(queue, body).await?;
             }
             ("id", _) => answer = tx.id().to_string(),
             ("try-receive", queue) => drop(tx.receive_within(queue, Duration::ZERO).await),

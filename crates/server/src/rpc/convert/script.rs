@@ -46,9 +46,7 @@ pub fn opening(within: &Within, request: Option<&ScriptRequest>) -> v1::Enlisted
     let Within { id, resource, .. } = within;
     let instance = request.map(|request| request.drivers.instance(&resource.name)).unwrap_or_default();
     let sql = within_sql(within, request.and_then(|request| Some(Guard { time_left: request.time_left?, instance })));
-    // A client that asks for a script leaves its errors to the server.
-    let database = databases::of(resource.kind).filter(|_| request.is_none());
-    let errors = database.map(|database| database.error_codes(resource)).unwrap_or_default();
+    let errors = databases::of(resource.kind).map(|database| database.error_codes(resource)).unwrap_or_default();
     v1::Enlisted {
         xid: Some((&id.branch(resource.name.bqual())).into()),
         resource: Some(resource.into()),

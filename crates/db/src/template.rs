@@ -1,14 +1,4 @@
-//! Loads recipes. A recipe is the `recipe.toml` file of a database crate, which holds the SQL templates and error code
-//! lists that the clients in all languages share.
-
-use serde::de::DeserializeOwned;
-
-/// Parses a recipe that is embedded in the binary.
-///
-/// # Panics If the text is not a valid recipe. Each database has a test that parses its recipe.
-pub fn recipe<T: DeserializeOwned>(text: &str) -> T {
-    toml::from_str(text).unwrap_or_else(|error| panic!("a recipe cannot be read: {error}"))
-}
+//! Fills in the SQL templates of scripts and ODBC dialects.
 
 /// Replaces each `{name}` with its value. Braces inside values are not expanded.
 pub fn fill(text: &str, values: &[(&str, &str)]) -> String {
@@ -32,7 +22,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_is_never_read_as_a_recipe() {
+    fn a_value_is_never_read_as_a_template() {
         let values = [("a", "{b}"), ("b", "x")];
         assert_eq!(fill("{a} {b}{b} {c} {", &values), "{b} xx {c} {");
     }
