@@ -17,7 +17,7 @@ part_python() {
     "$python" -m pip install --quiet --no-compile . "$(grep '^pytest==' ../conformance/requirements.txt)"
     # The usual configuration loads the fixtures for servers, which need Linux.
     "$python" -B -m pytest --quiet --noconftest --override-ini addopts= -p no:cacheprovider \
-        tests/test_names.py tests/test_recipe.py tests/test_wire.py
+        tests/test_names.py tests/test_wire.py
 }
 
 part_node() {
