@@ -22,7 +22,7 @@ ln -sfT "$web/lib/dotnet/shared/Microsoft.AspNetCore.App" "$DOTNET_ROOT/shared/M
 # All builds of this run share a compiler server, which nobody else uses.
 export SharedCompilationId="handfast-$$"
 compiler=$(dotnet --list-sdks | sed -n '$s|\(.*\) \[\(.*\)\]|\2/\1/Roslyn/bincore/VBCSCompiler.dll|p')
-trap 'wait; dotnet "$compiler" -shutdown "-pipename:$SharedCompilationId" || true; rm -rf "$scratch"' EXIT
+trap 'wait; dotnet "$compiler" -shutdown "-pipename:$SharedCompilationId" || true; rm -rf "$scratch" $memory' EXIT
 export DOTNET_CLI_HOME="$cache/dotnet-home" DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_NOLOGO=1 \
     DOTNET_GENERATE_ASPNET_CERTIFICATE=0 DOTNET_CLI_WORKLOAD_UPDATE_NOTIFY_DISABLE=1 MSBUILDDISABLENODEREUSE=1
 # These processes are too short-lived for the optimising compiler.
@@ -30,6 +30,7 @@ export DOTNET_TieredPGO=0 DOTNET_TC_CallCountThreshold=2000 DOTNET_gcServer=0 DO
 cd "$checkout/clients/dotnet"
 
 dotnet build --configuration Release --verbosity quiet -maxCpuCount:1
+use_memory
 tests="dotnet $PWD/artifacts/bin/Handfast.Tests/release/Handfast.Tests.dll"
 
 # with_sqlite COMMANDS: runs them as `shop` does, after the guide's setup and with a SQLite driver.
@@ -88,7 +89,9 @@ with private_servers.postgres() as url:
 cases='not (mariadb or failover.py or servers.py or settings.py or registered_keys.py or replies.py)'
 # .NET looks for a change of the trusted CAs only every five seconds.
 cases="$cases and not new_authority"
-[ -z "${HANDFAST_NIGHTLY:-}" ] || cases=
+# The server classifies errors, so a few rows show that the client reports those of MariaDB and SQLite.
+rows='postgres or careless or violation or missing_table or database or refused_by_driver'
+[ -z "${HANDFAST_NIGHTLY:-}" ] || cases='' rows=''
 start_conformance --driver "$tests driver" -k "$cases"
 # The arguments are the words of the command.
 # shellcheck disable=SC2086
@@ -96,7 +99,7 @@ with_postgres $tests test
 compare_guide
 (cd samples/web && DATABASE_URL=sqlite:$scratch/web.db dotnet ../../artifacts/bin/Shop/release/Shop.dll test)
 finish_conformance
-conformance --worker "dotnet=$tests worker"
+conformance --worker "dotnet=$tests worker" -k "$rows"
 crash_test "$tests messaging-crash-worker" artifacts/messaging-crash-worker
 
 if [ -n "${HANDFAST_NIGHTLY:-}" ]; then

@@ -1,4 +1,3 @@
-using System.Data.Common;
 using System.Diagnostics;
 using Handfast.Messaging;
 using Handfast.Messaging.Tests;
@@ -35,38 +34,20 @@ internal static class GroupTests
     }
 
     [Test]
-    private static async Task ABadRowIsReportedOnceAndSparesItsNeighbours()
+    private static async Task AFailureIsReportedOnce()
     {
-        var available = new[] { TestDatabase.Sqlite(), TestDatabase.Postgres, TestDatabase.Mariadb };
-        foreach (var database in available.OfType<TestDatabase>())
+        var (orders, reports) = (Server.NewQueue("a", "b", "bad", "c"), new List<Exception>());
+        Server.Run("queue", "set", orders, "--max-failures", "1");
+        var worker = new HandfastWorker(Server.Client)
         {
-            await BookAsync(database, HandlerDatabase.Join(database.Name, database.Open));
-            await BookAsync(database, database.Within());
-        }
-
-        static async Task BookAsync(TestDatabase database, HandlerDatabase<DbTransaction> way)
-        {
-            using var shipments = Msmq.NewQueue();
-            var (orders, calls, reports) = (Server.NewQueue("a", "b", "bad", "c"), "", new List<Exception>());
-            Server.Run("queue", "set", orders, "--max-failures", "1");
-            var worker = new HandfastWorker(Server.Client)
-            {
-                Log = (level, _, error) => reports.AddRange(level == TraceLevel.Info ? [] : [error!]),
-                Around = async (_, next) => reports.AddRange(
-                    await Tasks.FailureOfAsync(next) is { } error and not OperationCanceledException ? [error] : []),
-            };
-            await worker.Handle(orders, way, (_, order, db, _) =>
-            {
-                calls += $" {order.Text}{order.Attempts + order.Abandoned}";
-                shipments.Send(order.Text, MessageQueueTransactionType.Automatic);
-                return db.ExecuteAsync("insert into booking values (?)", order.Text == "bad" ? "bad" : orders);
-            }, Grouped).RunUntilEmptyAsync();
-            Assert.Equal((" a0 b0 bad0 b0 bad0 c0", "a b c"), (calls, shipments.Texts()));
-            Assert.True(reports is [DbException ofHook, var logged] && ofHook == logged);
-            Assert.Equal(3, database.Bodies().Count(orders.Equals));
-            using var connection = database.Open();
-            connection.Execute("delete from booking where body = ?", orders);
-        }
+            Log = (level, _, error) => reports.AddRange(level == TraceLevel.Info ? [] : [error!]),
+            Around = async (_, next) => reports.AddRange(
+                await Tasks.FailureOfAsync(next) is { } error and not OperationCanceledException ? [error] : []),
+        };
+        await worker.Handle(
+            orders, (_, order, _) => order.Text == "bad" ? throw new IOException() : Task.CompletedTask, Grouped)
+            .RunUntilEmptyAsync();
+        Assert.True(reports is [IOException ofHook, var logged] && ofHook == logged);
     }
 
     [Test]

@@ -106,7 +106,7 @@ internal sealed record Verdict(Blame Blame, string Reason)
     };
 
     /// <summary>HttpClient reports its timeout as a cancellation, and one message can cause that every time.</summary>
-    public static bool IsCancellation(Exception error) =>
+    private static bool IsCancellation(Exception error) =>
         error is OperationCanceledException { InnerException: not TimeoutException };
 
     /// <summary>
