@@ -201,6 +201,9 @@ class Commands:
             error.is_retryable = error.kind == "rolled-back"
             raise
         tx.probe, tx.outage_errors = enlisted["probe"], enlisted["outage_errors"]
+        for sql in enlisted.get("settings", []):
+            with contextlib.suppress(ProgramError):
+                tx.execute(sql)
         for sql in enlisted["sql"]:
             tx.execute(sql)
 

@@ -157,8 +157,6 @@ def _repeatable_rows(program: Program, is_postgres: bool, events: list[Event]) -
     """The rows that `docs/reference/edge-cases.md` allows to repeat."""
     actions = [event.action for event in events]
     is_unheard = program.has(*UNHEARD)
-    if is_postgres and program.has("join") and not program.isolation and "commit" in actions and is_unheard:
-        return {event.body for event in events}
     end = _hidden_rollback(is_postgres, events)
     if end is None:
         return set()

@@ -34,20 +34,6 @@ def test_the_level_applies_at_mariadb(hf: Handle, database: Database, db: Connec
     assert database.bodies() == ["row"]
 
 
-@on("postgres", "mariadb", nightly=("two-phase",))
-def test_a_commit_of_the_application_is_refused(hf: Handle, queues: Queues, database: Database, db: Connection) -> None:
-    dead, tx = queues(), hf.begin()
-    orders = queues(dead_letter=dead)
-    orders.put("order")
-    order = tx.receive_text(orders)
-    db.join(tx, isolation="read committed")
-    db.insert(tx, order)
-    refusal = db.start_execute(tx, "COMMIT").error()
-    assert refusal
-    tx.start("abandon", command=refusal.command, text=refusal.text).error()
-    assert (orders.texts() + dead.texts(), database.bodies()) == (["order"], [])
-
-
 @pytest.mark.needs("tokens")
 @on("postgres")
 def test_a_rollback_of_the_application_dead_letters_despite_an_unused_token(

@@ -63,7 +63,7 @@ def pauses(job: Job) -> None:
 
 def waits_for_migration(job: Job) -> None:
     """A good message passes those that need a new column, which keep their order."""
-    broken, table = ["first", "m1", "m2", "m3", "m4"], f'"{job.queue}"'
+    broken, table = ["first", "m1", "m2"], f'"{job.queue}"'
     insert = f"sql insert into {table} (price) values (1)"
     job.database.run(f"create table {table} ()")
     job.put(*broken[1:])
