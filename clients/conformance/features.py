@@ -37,10 +37,6 @@ FEATURES, CAPABILITIES = (
 )
 
 
-def is_guarded(name: str) -> bool:
-    return (ROOT / "clients/conformance/guarded" / name).exists()
-
-
 def problems() -> list[str]:
     """Returns what is inconsistent between the file, the cases and the page. With UPDATE, rewrites the page."""
     found = [

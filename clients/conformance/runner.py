@@ -79,8 +79,6 @@ class Suite:
             name, feature = self._groups[item.nodeid] = params["driver"], item.path.stem
             rows = [FEATURES[feature], *(NEEDED[mark.args[0]] for mark in item.iter_markers("needs"))]
             is_listed = name not in self._drivers or all(row.applies_to(name) for row in rows)
-            if item.get_closest_marker("guarded") and not features.is_guarded(name):
-                return False
             return is_listed and (IS_NIGHTLY or not item.get_closest_marker("nightly"))
 
         items[:] = filter(applies, items)

@@ -65,7 +65,6 @@ def assert_atomic(tx: Handle, orders: Queue, database: Database, rows: list[str]
         assert (database.has(rows), orders.texts()) == (True, ["next"])
 
 
-@pytest.mark.guarded
 @on(*KINDS)
 @pytest.mark.parametrize("by", ["statement", pytest.param("method", marks=pytest.mark.needs("shared-connections"))])
 def test_careless_commits_in_a_loop_store_all_or_nothing(
@@ -85,7 +84,6 @@ def test_careless_commits_in_a_loop_store_all_or_nothing(
     assert_atomic(tx, queue, database, rows)
 
 
-@pytest.mark.guarded
 @on("mariadb")
 def test_careless_writes_after_a_deadlock_are_not_stored(
     hf: Handle, queue: Queue, database: Database, db: Connection

@@ -1,6 +1,5 @@
 from typing import Any
 
-import pytest
 from driver import Handle, Json, fails, message, texts
 from stored import Queue
 from work import Queues
@@ -52,7 +51,6 @@ def test_single_messages_are_moved_and_rejected_with_the_commit(hf: Handle, queu
     assert hf.receive(dead)["dead_letter"] == {"queue": queue.name, "reason": "Rejected", "error": "too large"}
 
 
-@pytest.mark.guarded
 def test_careless_catching_of_a_refused_move_consumes_nothing(hf: Handle, queue: Queue) -> None:
     queue.put("order")
     tx = hf.begin()

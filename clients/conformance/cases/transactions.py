@@ -39,7 +39,6 @@ def test_a_rollback_counts_as_its_blame_says(hf: Handle, queues: Queues) -> None
     assert letter["abandoned"] == 1
 
 
-@pytest.mark.guarded
 def test_careless_catching_of_a_refused_send_commits_nothing(hf: Handle, queue: Queue) -> None:
     queue.put("order")
     tx = hf.begin()

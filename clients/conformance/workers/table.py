@@ -4,7 +4,6 @@ The keywords of a row are its intended differences: `language="reason"` leaves t
 `language=Differs("reason", outage, modes=("within",))` expects another result. A list holds several of the latter.
 """
 
-from features import is_guarded
 from private_servers import IS_NIGHTLY
 
 from . import careless, checks, errors, groups
@@ -320,8 +319,6 @@ CELLS = [Cell(row, mode, database) for row in ROWS for database in row.setup.dat
 def applies_to(language: str, cell: Cell) -> bool:
     """By day, an error's row has all modes only at PostgreSQL. Where a row has one mode, the rows take turns."""
     row, mode, database = cell
-    if row in CARELESS and not is_guarded(language):
-        return False
     modes = [each for each in row.setup.modes if each in MODES[language] and row.check_for(language, each, database)]
     has_one = not IS_NIGHTLY and (row.setup.is_any_mode or (row in ERRORS and database != "postgres"))
     if has_one and modes:
