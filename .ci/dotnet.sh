@@ -70,7 +70,7 @@ guide() (
 msmq_guide() (
     project msmq
     {
-        echo 'using System.Transactions;' && block msmq csharp 1 && block msmq csharp 2
+        echo 'using System.Transactions;' && block msmq csharp 1 && block msmq csharp 3
         echo 'queue.Send("two lamps");'
         echo 'Book(queue, new("shipments"), new SqliteConnection("Data Source=shop.db;Journal Mode=WAL"));'
     } >Program.cs
