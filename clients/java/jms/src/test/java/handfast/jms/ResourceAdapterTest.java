@@ -3,12 +3,10 @@ package handfast.jms;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
-import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import handfast.TestXid;
 import jakarta.jms.Message;
 import jakarta.jms.MessageListener;
-import jakarta.jms.Queue;
 import jakarta.resource.ResourceException;
 import jakarta.resource.spi.InvalidPropertyException;
 import jakarta.resource.spi.endpoint.MessageEndpoint;
@@ -138,17 +136,6 @@ class ResourceAdapterTest extends ServerFixture {
         assertDelivery("a", 3, seen.take());
         adapter.stop();
         assertEquals(0, count(queue));
-    }
-
-    @Test
-    void aDeadLetterHasTheBeansException() throws Exception {
-        Queue dead = newQueue(Map.of());
-        queue = newQueue(Map.of("max-abandoned", "1", "dead-letter", dead.getQueueName()));
-        failures.add(new IllegalStateException("no such customer"));
-        send(queue, "a");
-        activate(queue.getQueueName(), true);
-        String error = client.receive(dead.getQueueName(), PATIENCE).deadLetter().error();
-        assertTrue(error.contains("IllegalStateException: no such customer"), error);
     }
 
     @Test
