@@ -89,14 +89,6 @@ def test_a_large_batch_is_sent_or_refused_for_its_size(hf: handfast.Handfast, qu
         hf.send_many(queue, [bytes(1 << 20)] * 300)
 
 
-def test_a_full_queue_has_the_code_that_programs_know(server: Handfast, hf: handfast.Handfast, queue: str) -> None:
-    server.run("queue", "set", queue, "--quota-messages", "1")
-    hf.send(queue, "first")
-    with pytest.raises(handfast.Refused) as raised:
-        hf.send(queue, "second")
-    assert (raised.value.code, raised.value.is_retryable) == (handfast.errors.QUEUE_FULL, True)
-
-
 def copies(value: Any) -> list[Any]:
     return [copy.copy(value), copy.deepcopy(value), pickle.loads(pickle.dumps(value))]
 

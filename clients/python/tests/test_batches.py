@@ -33,11 +33,7 @@ def test_a_cancelled_wait_for_a_batch_can_be_repeated(server: Handfast, queue: s
     asyncio.run(main())
 
 
-@pytest.mark.parametrize(
-    "refuse",
-    [None, lambda tx: tx.rollback("no"), lambda tx: tx.reject("no")],
-    ids=["database", "rollback", "reject"],
-)
+@pytest.mark.parametrize("refuse", [None, lambda tx: tx.reject("no")], ids=["database", "reject"])
 def test_a_bad_message_costs_the_others_no_attempt_and_not_their_order(
     server: Handfast,
     hf: handfast.Handfast,

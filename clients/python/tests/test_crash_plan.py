@@ -2,7 +2,6 @@
 
 import json
 import os
-import re
 import subprocess
 import sys
 from pathlib import Path
@@ -11,6 +10,7 @@ from typing import Any
 import private_servers
 import pytest
 from private_servers import IS_NIGHTLY
+from test_long_jobs import blocks
 from test_readme import write_shop
 
 TESTS = Path(__file__).parent
@@ -47,11 +47,6 @@ def plan_of_worker(directory: Path, way: str, mistake: str) -> str:
         inputs = [{{ queue = "orders", file = "orders.txt" }}]
         results = [{{ query = "select body from booking" }}, {{ queue = "shipments" }}]
     """
-
-
-def guide_blocks(guide: str, language: str) -> list[str]:
-    text = (CHECKOUT / "docs" / "guides" / f"{guide}.md").read_text("utf-8")
-    return re.findall(f"```{language}\n(.*?)```", text, re.DOTALL)
 
 
 @NIGHTLY
@@ -104,10 +99,10 @@ def test_the_worker_of_the_readme_passes(tmp_path: Path) -> None:
 @NIGHTLY
 def test_the_project_of_the_django_guide_passes(tmp_path: Path) -> None:
     subprocess.run([sys.executable, "-m", "django", "startproject", "shop", "."], cwd=tmp_path, check=True)
-    for code in guide_blocks("django", "python"):
+    for code in blocks("django.md", "python"):
         (tmp_path / code.splitlines()[0].removeprefix("# ")).write_text(code)
     (tmp_path / "orders.jsonl").write_text("".join(f'{{"id": {number}}}\n' for number in range(1, 61)))
-    report = crash_test(tmp_path, next(plan for plan in guide_blocks("crash-testing", "toml") if "manage.py" in plan))
+    report = crash_test(tmp_path, next(plan for plan in blocks("crash-testing.md", "toml") if "manage.py" in plan))
     assert report["verdict"] == "passed", report
 
 

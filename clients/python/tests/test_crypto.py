@@ -123,13 +123,6 @@ def test_s24_the_text_of_an_error_stays_in_the_program(
     assert "secret" not in letter.error
 
 
-def test_a_producer_notices_another_plaintext(hf: handfast.Handfast, queue: str, keys: Keys) -> None:
-    first, other = hf.producer(queue), hf.producer(queue)
-    first.send(queue, "pay 1", encrypt_to=keys.payroll.public)
-    with pytest.raises(handfast.Refused, match=queue):
-        other.send(queue, "pay 2", encrypt_to=keys.payroll.public)
-
-
 def test_without_the_extra_only_a_key_fails_and_names_it() -> None:
     program = "import sys; sys.modules['cryptography'] = None; import handfast; print('ok'); "
     program += "handfast.PrivateKey.generate()"

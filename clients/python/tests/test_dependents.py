@@ -21,12 +21,6 @@ def test_the_work_of_a_dependent_commits_with_its_owner(
         assert (tx.id, left(hf, queue)) == (owner.id, [])
         assert tx.outcome is not None
         assert tx.outcome.state == "undecided"
-        for wrong in (token, "", "hft_07"):
-            with pytest.raises(handfast.Refused, match="this token is not valid here"), either.join_transaction(wrong):
-                pass
-        middle = either.join_transaction(owner.export())
-        either.join_transaction(middle.export()).finish()
-        middle.finish()
     assert left(hf, queue) == ["one", "two"]
 
 

@@ -31,17 +31,13 @@ def shop(request: pytest.FixtureRequest, databases: Databases) -> Database:
     return databases(request.param)
 
 
-def address(database: Database, port: int | None = None) -> str:
-    return f"postgres://handfast@127.0.0.1:{port or database.port}/{database.address}"
-
-
 def handle(server: Handfast, queue: str, shop: Database, handler: Handler, port: int | None = None) -> Exception | None:
     """Inserts a new message through a pool of asyncpg, and calls `handler`. Returns the transaction's exception."""
 
     async def main() -> None:
         async with (
             handfast.AsyncHandfast(server.url) as hf,
-            asyncpg.create_pool(address(shop, port), min_size=1, max_size=1) as pool,
+            asyncpg.create_pool(shop.url(port), min_size=1, max_size=1) as pool,
         ):
             await hf.send(queue, "order")
             try:
@@ -109,7 +105,7 @@ def test_asyncpg_leaves_a_connection_alone_that_is_back_in_its_pool(server: Hand
         asyncio.get_running_loop().set_exception_handler(lambda *_: None)  # The pool reports the open transaction.
         async with (
             handfast.AsyncHandfast(server.url) as hf,
-            asyncpg.create_pool(address(shop), min_size=1, max_size=1) as pool,
+            asyncpg.create_pool(shop.url(), min_size=1, max_size=1) as pool,
         ):
             tx = hf.transaction()
             async with pool.acquire() as db:
@@ -152,7 +148,7 @@ def test_asyncpg_is_cancelled_at_each_request(
     proxy, committed = proxies(shop.port), []
 
     async def is_cancelled(nth: int) -> bool:
-        db, loop, requests = await asyncpg.connect(address(shop, proxy.port)), asyncio.get_running_loop(), [0]
+        db, loop, requests = await asyncpg.connect(shop.url(proxy.port)), asyncio.get_running_loop(), [0]
 
         async def work() -> None:
             async with tx:
@@ -187,7 +183,7 @@ def test_asyncpg_needs_the_asyncio_client(hf: handfast.Handfast, databases: Data
     shop = databases("postgres")
 
     async def main() -> None:
-        db = await asyncpg.connect(address(shop))
+        db = await asyncpg.connect(shop.url())
         with pytest.raises(handfast.JoinError, match="use AsyncHandfast"), hf.transaction() as tx:
             tx.join(shop.name, db)
         await db.close()
@@ -272,7 +268,7 @@ def test_a_timeout_ends_a_running_statement(server: Handfast, databases: Databas
     shop, sleep = databases("psycopg2"), "lock table booking; select pg_sleep(600)"
 
     async def with_asyncpg() -> None:
-        db = await asyncpg.connect(address(shop))
+        db = await asyncpg.connect(shop.url())
         async with handfast.AsyncHandfast(server.url) as hf, hf.transaction(timeout=2) as tx:
             await tx.join(shop.name, db)
             await db.execute(sleep)

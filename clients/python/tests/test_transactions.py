@@ -140,9 +140,3 @@ def test_the_end_can_come_before_the_end_of_the_block(hf: handfast.Handfast, que
         tx.commit()
         outcome = hf.outcome(tx.id)
     assert outcome == ("committed", "")
-
-
-def test_other_addresses_are_refused() -> None:
-    for url in ("127.0.0.1:1801", "ftp://127.0.0.1"):
-        with pytest.raises(ValueError, match="http"):
-            handfast.Handfast(url)

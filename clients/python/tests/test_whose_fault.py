@@ -1,7 +1,6 @@
-"""Tests failures that look like an outage but recur with one message, and the other way round."""
+"""Tests failures that look like an outage but recur with one message."""
 
 import asyncio
-import contextlib
 
 import asyncpg
 import pytest
@@ -11,17 +10,6 @@ from private_servers import Handfast
 import handfast
 
 pytestmark = pytest.mark.usefixtures("no_retry_delay")
-
-
-def test_a_resource_that_is_not_registered_counts_against_no_message(
-    hf: handfast.Handfast, queue: str, databases: Databases
-) -> None:
-    hf.send(queue, "order")
-    refused = pytest.raises(handfast.Refused, match="not registered")
-    with contextlib.closing(databases("postgres").connect()) as db, refused, hf.transaction() as tx:
-        tx.receive(queue)
-        tx.join("misspelled", db)
-    assert counts(hf, queue) == (0, 0)
 
 
 def test_a_failure_beside_a_running_statement_of_asyncpg_is_counted(

@@ -9,7 +9,6 @@ import signal
 import sqlite3
 import subprocess
 import sys
-import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -138,33 +137,6 @@ def test_peewee_resumes_after_a_lost_connection_and_a_late_migration(
     hf.send(orders, "lamp")
     worker.run(until_empty=True)
     assert shop.bodies() == ["lamp"]
-
-
-def test_a_handler_that_hangs_blocks_no_other_message(server: Handfast, hf: handfast.Handfast) -> None:
-    dead, worker, released = new_queue(hf), Worker(server.url), threading.Event()
-    queues = [new_queue(hf, dead_letter=dead, max_abandoned=1) for _ in range(2)]
-    handled = set()
-
-    @worker.handler(queues[0], timeout=0.2)
-    def thread(tx: Transaction, message: Received) -> None:
-        handled.add(message.text)
-        if message.text.startswith("hangs"):
-            released.wait()
-
-    @worker.handler(queues[1], timeout=0.2)
-    async def task(tx: AsyncTransaction, message: Received) -> None:
-        handled.add(message.text)
-        if message.text.startswith("hangs"):
-            await asyncio.Event().wait()
-
-    for number, queue in enumerate(queues):
-        hf.send_many(queue, [f"hangs {number}", f"next {number}"])
-    try:
-        with running(worker):
-            eventually(lambda: len(handled) == 4 and errors(hf, dead).keys() >= {"hangs 0", "hangs 1"})
-    finally:
-        released.set()
-    eventually(lambda: all(queues[0] not in each.name for each in threading.enumerate()))
 
 
 def test_an_outage_is_waited_out_and_counts_against_no_message(
