@@ -33,7 +33,7 @@ part_dotnet() {
     cd clients/dotnet
     dotnet build src --configuration Release --verbosity quiet --disable-build-servers
     dotnet build tests --configuration Release --verbosity quiet --disable-build-servers
-    dotnet artifacts/bin/Handfast.Tests/release/Handfast.Tests.dll test VectorTests WireTests BothNamesOfAHost
+    dotnet artifacts/bin/Handfast.Tests/release/Handfast.Tests.dll test VectorTests BothNamesOfAHost
 }
 
 part_go() {

@@ -10,7 +10,6 @@ namespace Handfast.Tests;
 internal static class OdbcTests
 {
     private const string Insert = "insert into booking values ('row')";
-    private const MessageQueueTransactionType Automatic = MessageQueueTransactionType.Automatic;
 
     private static readonly Lazy<TestDatabase[]> Registered = new(() =>
     {

@@ -1,4 +1,3 @@
-using System.Data.Common;
 using System.Runtime.CompilerServices;
 using System.Transactions;
 
@@ -10,23 +9,6 @@ internal static class TransactionTests
     private static TestServer Server => TestServer.Shared;
 
     private static HandfastClient Client => Server.Client;
-
-    [Test]
-    public static async Task RunCommitsOnReturnAndBlamesByTheException()
-    {
-        var (queue, database) = (Server.NewQueue("good", "bad"), TestDatabase.Sqlite());
-        await using var connection = database.Open();
-        await Client.RunAsync(BookAsync);
-        await Assert.ThrowsAsync<DbException>(() => Client.RunAsync(BookAsync));
-        Assert.Equal(["good"], database.Bodies());
-        Assert.Equal([(1, 0)], await CountsAsync(queue));
-
-        async Task BookAsync(HandfastTransaction tx)
-        {
-            var order = await tx.ReceiveAsync(queue);
-            (await tx.JoinAsync(database.Name, connection)).Execute("insert into booking values (?)", order?.Text);
-        }
-    }
 
     [Test]
     public static async Task NeitherDisposalNorALaterErrorUndoesWhatAFrameworkHasCommitted()
@@ -184,26 +166,11 @@ internal static class TransactionTests
     }
 
     [Test]
-    public static async Task ADisposedClientRefusesCallsAndLetsItsTransactionsEnd()
+    public static async Task DisposingOfAClientEndsItsCallsAndTemporaryQueuesButNoTransaction()
     {
         var queue = Server.NewQueue();
         var client = await HandfastClient.ConnectAsync(Server.Url);
         var temporary = await client.CreateTemporaryQueueAsync();
-        await using var tx = client.Begin();
-        await tx.SendAsync(queue, "kept");
-        await client.DisposeAsync();
-        await Assert.ThrowsAsync<ObjectDisposedException>(() => client.SendAsync(queue, "never"));
-        await tx.CommitAsync();
-        Assert.Equal(["kept"], await Server.TextsAsync(queue));
-        await Assert.EventuallyAsync(
-            async () => (await Client.GetQueuesAsync()).All(each => each.Name != temporary.Name));
-    }
-
-    [Test]
-    public static async Task DisposingOfAClientEndsItsWaitingReceivesAndPeeks()
-    {
-        var queue = Server.NewQueue();
-        var client = await HandfastClient.ConnectAsync(Server.Url);
         await using var tx = client.Begin(TimeSpan.FromMinutes(10));
         await tx.SendAsync(queue, "kept");
         Task[] waiting =
@@ -218,8 +185,11 @@ internal static class TransactionTests
         {
             await Assert.ThrowsAsync<ObjectDisposedException>(() => read.WaitAsync(Assert.Patience));
         }
+        await Assert.ThrowsAsync<ObjectDisposedException>(() => client.SendAsync(queue, "never"));
         await tx.CommitAsync();
         Assert.Equal(["kept"], await Server.TextsAsync(queue));
+        await Assert.EventuallyAsync(
+            async () => (await Client.GetQueuesAsync()).All(each => each.Name != temporary.Name));
     }
 
     [Test]

@@ -8,8 +8,6 @@ namespace Handfast.Messaging.Tests;
 /// <summary>Scopes in which connections open and close, and their driver commits.</summary>
 internal static class EnlistTests
 {
-    private const MessageQueueTransactionType Automatic = MessageQueueTransactionType.Automatic;
-
     [Test]
     public static void ConnectionsOpenAndCloseInAScopeThatCommitsAllOrNothing()
     {
@@ -301,8 +299,6 @@ internal static class EnlistTests
         using var inner = new TransactionScope(TransactionScopeOption.Required, Short);
         Wait(completed.Task);
     }
-
-    private static string Rows(TestDatabase database) => string.Join(' ', database.Bodies());
 
     private static void Enlist(TestDatabase ledger)
     {

@@ -7,7 +7,6 @@ namespace Handfast.Messaging.Tests;
 /// <summary>The calls of <see cref="MessageQueue"/> inside the handler of a worker.</summary>
 internal static class HandlerTests
 {
-    private const MessageQueueTransactionType Automatic = MessageQueueTransactionType.Automatic;
     private const MessageQueueTransactionType Alone = MessageQueueTransactionType.Single;
 
     [Test]

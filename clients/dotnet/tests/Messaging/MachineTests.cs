@@ -9,8 +9,6 @@ namespace Handfast.Messaging.Tests;
 /// <summary>A program at plant that reads the queues of berlin.</summary>
 internal static class MachineTests
 {
-    private const MessageQueueTransactionType Automatic = MessageQueueTransactionType.Automatic;
-
     [Test]
     public static void AnEntryIsCheckedWhenItIsSet()
     {

@@ -6,6 +6,8 @@ namespace Handfast.Messaging.Tests;
 /// <summary>What the tests of <c>Handfast.Messaging</c> share.</summary>
 internal static class Msmq
 {
+    public const MessageQueueTransactionType Automatic = MessageQueueTransactionType.Automatic;
+
     /// <summary>For a message that must come.</summary>
     public static readonly TimeSpan Long = TimeSpan.FromSeconds(60);
 
@@ -50,6 +52,8 @@ internal static class Msmq
     /// <summary>The same with brackets at the boundaries of transactions.</summary>
     public static string Transactions(this MessageQueue queue) => string.Join(' ', queue.GetAllMessages().Select(
         it => $"{(it.IsFirstInTransaction ? "[" : "")}{it.Body}{(it.IsLastInTransaction ? "]" : "")}"));
+
+    public static string Rows(TestDatabase database) => string.Join(' ', database.Bodies());
 
     public static MessageQueueException Fails(MessageQueueErrorCode code, Action call)
     {

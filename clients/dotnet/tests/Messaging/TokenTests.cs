@@ -7,8 +7,6 @@ namespace Handfast.Messaging.Tests;
 /// <summary>One transaction in the scopes of several services. Each has its own scope and session.</summary>
 internal static class TokenTests
 {
-    private const MessageQueueTransactionType Automatic = MessageQueueTransactionType.Automatic;
-
     private static TestDatabase Stock => field ??= TestDatabase.TwoPhase();
 
     [Test]

@@ -9,7 +9,6 @@ namespace Handfast.Messaging.Tests;
 /// <summary><see cref="MessageQueueTransaction"/> and <see cref="TransactionScope"/>.</summary>
 internal static class TransactionTests
 {
-    private const MessageQueueTransactionType Automatic = MessageQueueTransactionType.Automatic;
     private const string Count = "select count(*) from booking";
 
     [Test]
@@ -473,8 +472,6 @@ internal static class TransactionTests
             return true;
         }
     }
-
-    private static string Rows(TestDatabase database) => string.Join(' ', database.Bodies());
 
     private static void Insert(DbTransaction work, string body) =>
         work.Execute("insert into booking (body) values (?)", body);
