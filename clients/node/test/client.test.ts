@@ -505,6 +505,29 @@ test("a rollback to a savepoint that a deadlock has dropped counts against no me
   await assertStored([[0, 0]], 0);
 });
 
+test("an error that shows work after the end of MariaDB's transaction dead-letters, and no other", async (t) => {
+  const run = await openInTurns(t, databases.mariadb);
+  const handle = async (last: () => Promise<unknown>, end = "rollback"): Promise<void> => {
+    await run("begin");
+    // MariaDB rolls back the victim of a deadlock.
+    const body = () => Promise.all([end, INSERT].map(run)).then(last);
+    await withOrder((tx) => tx.within("mariadb", run, body).finally(() => run("rollback")));
+  };
+  await using client = await connect(servers.url);
+  const call = (execute: (sql: string) => unknown) => () => client.within("mariadb", execute, () => 0);
+  const release = () => run("savepoint sp1").then(() => run("release savepoint sp1"));
+  const deadlock = Object.assign(new Error("Deadlock found"), { errno: 1213, sqlState: "40001" });
+  await assert.rejects(handle(call(() => run("rollback").then(() => Promise.reject(deadlock))), "do 0"), deadlock);
+  await assert.rejects(handle(() => run("release savepoint sp1"), "do 0"), /does not exist/);
+  await assert.rejects(handle(call((sql) => mariadb.query(sql)), "do 0"), EndedByProgram);
+  await assertStored([[0, 1]], 0);
+  await assert.rejects(handle(call(run)), EndedByProgram);
+  await assertStored([], 1);
+  await hf.send(queue, "order");
+  await assert.rejects(handle(release), EndedByProgram);
+  await assertStored([], 2);
+});
+
 test("a client's within is anchored at a PostgreSQL without PL/pgSQL that was registered later", async (t) => {
   await pool.query("create database plain");
   const url = databases.postgres.replace(/postgres$/, "plain");

@@ -95,3 +95,9 @@ export function isBadValue(error: unknown): boolean {
 export function isReleased(error: unknown): boolean {
   return RELEASED.test(firstText(fieldsOf(error).name));
 }
+
+/** Whether a savepoint was gone at its release. mysql2 has the statement in `sql`, TypeORM and Drizzle in `query`. */
+export function isFailedRelease(error: unknown): boolean {
+  const { sql, query } = fieldsOf(error);
+  return /^release savepoint /i.test(firstText(sql, query));
+}

@@ -47,9 +47,9 @@ export class Watch {
     const patience = this.within.isPrisma ? Infinity : STATEMENTS_WITHIN;
     [this.body, this.#waitsEnd] = ["running", this.work.waitsEnd];
     const running = body()
-      .catch((error: unknown) => {
+      .catch(async (error: unknown) => {
         this.#failure = error;
-        throw error;
+        throw this.isOver ? error : await this.within.errorFor(error);
       })
       .finally(() => (this.body = "ended"));
     const failed = running.then(() => false, () => true);

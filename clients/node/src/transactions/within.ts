@@ -2,7 +2,7 @@
 // supplies the SQL, which inserts the marker row before the work, and later reads what has become of that row.
 import { setImmediate } from "node:timers/promises";
 import { ignore } from "../concurrency.js";
-import { answerOf, conditionOf, databaseOf, isReleased, type Database } from "../databases/facts.js";
+import { answerOf, conditionOf, databaseOf, isFailedRelease, isReleased, type Database } from "../databases/facts.js";
 import { PostgresErrors } from "../databases/postgres-errors.js";
 import { EndedByProgram, JoinError, RolledBack, textOf } from "../errors.js";
 import { BlameKind, DatabaseErrorStep as Step, EnlistMarker, type Blame, type Enlisted } from "../generated/wire.js";
@@ -15,11 +15,18 @@ import type { Work } from "./work.js";
 /** Counts the savepoints that the opening SQL has released at MariaDB and MySQL, on any connection. */
 let releases = 0;
 
+/** MariaDB and MySQL refuse this in a transaction, which stays intact. Outside of one it has no effect on a writer. */
+const OUTSIDE_ONLY = "SET TRANSACTION READ WRITE";
 const AT_COPY = /this is a copy of the database that the Handfast server uses, in transaction \d+/;
 const LET_ERRORS_LEAVE =
   "let errors of the database leave the body, and check that the function of within runs its SQL";
 const AWAIT_WITHIN =
   "throw instead of calling the ORM's commit or rollback, await within, and put no Promise.race around it";
+
+/** Whether a client's `within` or a nested transaction has failed as it does if no transaction is open. */
+function suggestsEnd(error: unknown): boolean {
+  return error instanceof EndedByProgram || (error instanceof JoinError && !error.retryable) || isFailedRelease(error);
+}
 
 /**
  * Whether a statement of Handfast has found Prisma's transaction ended. Prisma does not stop a nested write at its
@@ -107,6 +114,15 @@ export class Within {
       const problem = errorAtCopy(cause) ?? `${textOf(cause)}; ${verdict?.advice ? verdict.advice : remedy}`;
       throw new JoinError(`${this.name} cannot join: ${problem}`, { cause });
     }
+  }
+
+  /** Returns what to throw for an error of the body. After a swallowed deadlock, statements commit alone (P129). */
+  async errorFor(error: unknown): Promise<unknown> {
+    // A script that rolls back has turned autocommit off.
+    if (this.database !== "mysql" || this.#enlisted?.script?.rollBack.length || !causesOf(error).some(suggestsEnd)) {
+      return error;
+    }
+    return this.#run([OUTSIDE_ONLY]).then(() => this.#reject(error), () => error);
   }
 
   /** Follows a body that cannot commit. Throws if Prisma has ended its transaction, so that rows may be stored. */
