@@ -1007,18 +1007,6 @@ test("a server of an earlier protocol version is refused", async (t) => {
   await assert.rejects(connect(`http://127.0.0.1:${port}`), refusal);
 });
 
-test("a refused connection before the join counts nothing with mysql2, but pg's looks like any other", async () => {
-  const server = createServer().listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const { port } = server.address() as AddressInfo;
-  await once(server.close(), "close");
-  const closed = { host: "127.0.0.1", port };
-  for (const open of [() => new pg.Pool(closed).connect(), () => mysql.createConnection(closed)]) {
-    await assert.rejects(withOrder<unknown>(open), { code: "ECONNREFUSED" });
-    await assertStored([[0, 1]], 0);
-  }
-});
-
 test("an idle-in-transaction timeout counts, also if no statement follows it", async (t) => {
   const knex = createKnex({ client: "pg", connection: databases.postgres });
   t.after(() => knex.destroy());

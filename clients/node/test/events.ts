@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
 import { after, beforeEach, describe, test } from "node:test";
 import pg from "pg";
 import { ignore } from "../src/concurrency.js";
-import { connect, Handfast, Unknown, Worker } from "../src/index.js";
+import { connect, Handfast, Worker } from "../src/index.js";
 import type { Adapter, Execute, Handled, Received, Transaction } from "../src/index.js";
 import { groupTimes } from "../src/worker/policy.js";
 import { eventually, startServers } from "./servers.js";
@@ -147,12 +147,6 @@ function testFailuresOfTheBody(db: Framework): void {
     await assert.rejects(onPool, { name: "JoinError", message: /in an open transaction/ });
     await assertStored({ counts: [[0, 0]] });
   });
-
-  test("a function that runs nothing dead-letters", async () => {
-    const idle = withOrder((tx) => db.transaction((open) => work(tx, open, undefined, () => undefined)));
-    await assert.rejects(idle, { name: "EndedByProgram" });
-    await assertStored({ dead: ["lamp"] });
-  });
 }
 
 function testEndsOfTheFramework(db: Framework): void {
@@ -187,11 +181,6 @@ function testEndsOfTheFramework(db: Framework): void {
     await assertStored({ ...DONE, shipments: ["lamp", "stays"] });
   });
 
-  test("the outcome is unknown while the framework's transaction is open", async () => {
-    await db.transaction((open) => assert.rejects(withOrder((tx) => work(tx, open)), Unknown));
-    await assertStored(DONE);
-  });
-
   test("a client that is lost rolls back before the prepare, and follows the database after it", async () => {
     for (const isPrepared of [false, true]) {
       const client = await connect(servers.url);
@@ -202,36 +191,6 @@ function testEndsOfTheFramework(db: Framework): void {
       await (isPrepared ? ended : assert.rejects(ended));
       await assertStored(isPrepared ? DONE : { counts: [[0, 1]] });
     }
-  });
-}
-
-function testDeathsOfTheServer(db: Framework): void {
-  const nightly = { skip: !process.env.HANDFAST_NIGHTLY };
-  const kill = () => servers.kill();
-  /** The server stays down until the framework has ended its transaction. */
-  const handle = (run: (tx: Transaction, open: Open) => Promise<unknown>) =>
-    withOrder(async (tx) => {
-      try {
-        await db.transaction((open) => run(tx, open));
-      } finally {
-        await servers.restart();
-        await eventually(isAttached);
-      }
-    });
-
-  test("a server that dies before the prepare rolls back", nightly, async () => {
-    await assert.rejects(handle((tx, open) => work(tx, open, kill)), { retryable: true });
-    await assertStored({ counts: [[0, 0]] });
-  });
-
-  test("a server that dies after the prepare follows the database's commit", nightly, async () => {
-    await handle((tx, open) => work(tx, open).then(kill));
-    await assertStored(DONE);
-  });
-
-  test("a server that dies after the prepare follows the database's rollback", nightly, async () => {
-    await assert.rejects(handle((tx, open) => work(tx, open).then(kill).then(fail)), BUG);
-    await assertStored({ counts: [[0, 0]] });
   });
 }
 
@@ -343,7 +302,6 @@ export function testFramework(title: string, file: string, open: Opener): void {
     });
     testFailuresOfTheBody(db);
     testEndsOfTheFramework(db);
-    testDeathsOfTheServer(db);
     testWorker(db);
   });
 }

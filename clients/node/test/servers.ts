@@ -24,9 +24,7 @@ export interface Servers {
   databases: Record<"postgres" | "mariadb" | "sqlite", string>;
   /** Runs a command of the program, and returns its output. */
   run(...words: string[]): string;
-  /** Kills Handfast alone. */
-  kill(): Promise<void>;
-  /** Kills Handfast if it runs, and starts it with the same data and address. */
+  /** Kills Handfast, and starts it with the same data and address. */
   restart(): Promise<void>;
   stop(): Promise<void>;
 }
@@ -77,7 +75,7 @@ export async function startServer(): Promise<Omit<Servers, "databases"> & { dire
     exit = once(server, "exit");
     await firstWords(server.stdout);
   };
-  return { url, directory, run, kill, restart, stop };
+  return { url, directory, run, restart, stop };
 }
 
 export async function startServers({ hasMariadb = true } = {}): Promise<Servers> {
