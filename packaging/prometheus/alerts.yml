@@ -272,6 +272,12 @@ groups:
             Messages for {{ $labels.machine }} have waited {{ $value | humanizeDuration }} at {{ $labels.instance }}
           description: >-
             `handfast route NAME` shows where their way ends. Their sources keep them meanwhile.
+      - alert: HandfastRemoteOrphans
+        expr: handfast_remote_orphans > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Messages at {{ $labels.instance }} were sent by commits that are lost
+          description: Repair the loss at their source. `handfast resource orphans handfast-remotes --no-replay` lists them.
       - alert: HandfastMachineSilent
         expr: handfast_machines_silent > 0
         for: 3m

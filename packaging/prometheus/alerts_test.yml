@@ -237,6 +237,7 @@ tests:
       - {series: handfast_machines_without_route, values: 0+0x19 1+0x20}
       - {series: handfast_transit_oldest_seconds, values: 900+0x19 901+0x20}
       - {series: handfast_directory_problem, values: 0+0x19 1+0x20}
+      - {series: handfast_remote_orphans, values: 0+0x19 1+0x20}
       - {series: handfast_machines_silent, values: 0+0x19 1+0x20}
       - {series: handfast_report_refused, values: 0+0x19 1+0x20}
       - {series: 'handfast_queue_oldest_message_seconds{queue="handfast-reports-latest"}', values: 901+0x40}
@@ -254,5 +255,6 @@ tests:
           - {labels: '{alertname="HandfastMachineWithoutRoute"}', value: 1}
           - {labels: '{alertname="HandfastEnvelopesInTransit"}', value: 1}
           - {labels: '{alertname="HandfastDirectoryProblem"}', value: 1}
+          - {labels: '{alertname="HandfastRemoteOrphans"}', value: 1}
           - {labels: '{alertname="HandfastMachineSilent"}', value: 1}
           - {labels: '{alertname="HandfastReportRefused"}', value: 1}

@@ -75,7 +75,7 @@ pub use message::{
     check_order_key,
 };
 pub use msmq_name::{MsmqReason, NameError, QueueList, is_msmq_name};
-pub use outbox::{OUTBOX_ID_HEADER, OUTBOX_ROW_HEADER, OutboxView, RowDigest};
+pub use outbox::{OUTBOX_ID_HEADER, OUTBOX_ROW_HEADER, OutboxView, RowDigest, TABLE_ROW_HEADER, TableRow};
 pub use outcome::{Heuristic, Outcome, PrepareVote, RollbackReason};
 pub use producer::{MARK_OF_END, MARK_OF_REFUSED, ProducerName, ProducerNameError, ProducerSequence};
 pub use protection::{

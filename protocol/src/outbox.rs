@@ -5,7 +5,7 @@ use std::time::Duration;
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
-use crate::{MessageId, Properties};
+use crate::{MessageId, Properties, ResourceName};
 
 /// The header with the `id` of the outbox row that a message was made of. Only the server can set it.
 pub const OUTBOX_ID_HEADER: &str = "handfast-outbox-id";
@@ -13,6 +13,10 @@ pub const OUTBOX_ID_HEADER: &str = "handfast-outbox-id";
 /// The header with which the server's drain sends the [`RowDigest`] of a row. The commit removes it.
 #[doc(hidden)]
 pub const OUTBOX_ROW_HEADER: &str = "handfast-outbox-row";
+
+/// The header with which a trigger sends a [`TableRow`]. The commit removes it.
+#[doc(hidden)]
+pub const TABLE_ROW_HEADER: &str = "handfast-table-row";
 
 /// No queue manager gives a message this ordinal.
 const ROW_ORDINAL: u64 = u64::MAX;
@@ -43,6 +47,30 @@ impl RowDigest {
             hash.update(part);
         }
         RowDigest(*hash.finalize().first_chunk().expect("SHA-256 has 32 bytes"))
+    }
+}
+
+/// The row that a trigger has made a message of.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TableRow {
+    pub digest: RowDigest,
+    /// Changes whenever the trigger has lost its connection to the database.
+    pub connection: u64,
+    pub resource: ResourceName,
+}
+
+impl TableRow {
+    /// The value of [`TABLE_ROW_HEADER`].
+    pub fn to_bytes(&self) -> Vec<u8> {
+        [&self.digest.0[..], &self.connection.to_be_bytes(), self.resource.as_str().as_bytes()].concat()
+    }
+
+    pub fn parse(bytes: &[u8]) -> Option<TableRow> {
+        let (digest, rest) = bytes.split_first_chunk()?;
+        let (connection, resource) = rest.split_first_chunk()?;
+        let resource = ResourceName::new(str::from_utf8(resource).ok()?).ok()?;
+        Some(TableRow { digest: RowDigest(*digest), connection: u64::from_be_bytes(*connection), resource })
     }
 }
 

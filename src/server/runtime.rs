@@ -113,6 +113,7 @@ impl Runtime {
             cluster,
             machines: Arc::clone(&machines),
             reports: ReportStatus::default(),
+            remote_orphans: 0.into(),
             store: flusher,
             backup_streams: BackupStreams::new(&profile.data, settings.allows_ca_export),
             data: profile.data.clone(),

@@ -48,7 +48,7 @@ pub struct Orphan {
     pub id: String,
     pub queue: String,
     pub label: String,
-    /// `waiting`, `consumed`, `gone` if this server no longer has it, or `unreplayed` if its consumer's commit is lost too.
+    /// `waiting`, `consumed`, `gone` without a journal, `forwarded`, or `unreplayed` if its consumer's commit is lost too.
     pub state: String,
     /// Why it is an orphan, such as `not-replayable`. The manual's page on lost commits lists the causes.
     pub cause: String,

@@ -11,6 +11,7 @@ use handfast_admin::{
 use handfast_client::{AuditRecord, ResourceView, SubscriptionView};
 use handfast_protocol::{QueueName, Timestamp, shell_word, show_byte_count};
 use handfast_queue::leader::limits::space_margin;
+use handfast_queue::tombstone::held_by_sources;
 
 use super::clock_alerts;
 use super::dead_letters::describe_error;
@@ -134,6 +135,7 @@ pub fn alerts(seen: &Observed) -> Vec<Alert> {
     alerts.extend(first_of(seen.remotes.iter().filter_map(remote), "remotes have a problem", "remotes"));
     let of_directory = seen.directory.iter().flat_map(directory_alerts::all);
     alerts.extend(first_of(of_directory, "problems concern the directory", "topology"));
+    alerts.extend(remote_orphans(&seen.gauges));
     alerts.extend(silent_machines(&seen.gauges));
     alerts.extend(urgent_machines(&seen.gauges));
     alerts.extend(refused_summaries(seen));
@@ -424,6 +426,22 @@ fn remote(view: &RemoteView) -> Option<Alert> {
     };
     let text = format!("{} {backlog}", sentence(&cause));
     Some(Alert { urgency, title, text, remedy: page("remote?name=", name.as_str(), "View remote") })
+}
+
+fn remote_orphans(gauges: &[GaugeView]) -> Option<Alert> {
+    let count = gauge_value(gauges, "remote_orphans").filter(|count| *count > 0)?;
+    Some(Alert {
+        urgency: Urgency::Now,
+        title: format!(
+            "{} sent by commits that are lost",
+            counted(count, "forwarded message was", "forwarded messages were")
+        ),
+        text:
+            "Each holds up its key until the loss is repaired at its source. If one was consumed and is still listed \
+               then, undo its work."
+                .to_owned(),
+        remedy: Remedy::Command(format!("handfast resource orphans {} --no-replay", held_by_sources())),
+    })
 }
 
 fn silent_machines(gauges: &[GaugeView]) -> Option<Alert> {

@@ -7,6 +7,7 @@ use handfast_admin::prelude::*;
 use handfast_client::{Handfast, RefusalCode, RequestError};
 use handfast_protocol::settings::FormValues;
 use handfast_protocol::{Filter, QueueName, RemoteName, Rights, SchemaName, SettingsInForce, UserName};
+use handfast_queue::tombstone::NOTICES_QUEUE;
 
 use crate::difference::Comparison;
 use crate::model::{
@@ -57,7 +58,8 @@ pub(crate) async fn read_all(client: &Handfast) -> Result<Definitions, RequestEr
         let exists_by_itself = outgoing.contains(name) || *name == QueueName::dead_letter();
         // An outgoing queue without permissions refuses the users who could create it.
         let is_restricted = name.at_remote().is_some_and(|(there, remote)| {
-            let is_internal = there.is_all_temporary() || there == QueueName::dead_letter();
+            let is_internal =
+                there.is_all_temporary() || there == QueueName::dead_letter() || there.folded() == NOTICES_QUEUE;
             has_members && !is_internal && (server.remotes.contains_key(&remote) || server.machines.contains(&remote))
         });
         !exists_by_itself || is_restricted || has_access || queue.settings != defaults_of(name)

@@ -327,6 +327,10 @@ mutants! {
     ForgetsRepetitions = "forgets-repetitions",
     /// The message of an outbox row stays held although the row has come back (P217).
     HoldsReturnedRows = "holds-returned-rows",
+    /// A trigger's row that has come back is sent again (O12).
+    ForgetsTableRows = "forgets-table-rows",
+    /// A trigger's row that equals a sent one does not wait for a verification (O12).
+    SendsRowsUnverified = "sends-rows-unverified",
     /// A replay takes the later messages of an orphan's key (P216).
     ReplaysPastOrphans = "replays-past-orphans",
     /// Different input under the same producer name is treated as a duplicate (P24).

@@ -24,6 +24,7 @@ pub mod remote;
 pub mod replay;
 pub mod state;
 mod tally;
+pub mod tombstone;
 pub mod topic;
 
 pub use codec::{CommandUnreadable, decode_command, decode_pending_command, encode_command, encode_pending_command};

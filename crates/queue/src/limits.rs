@@ -212,5 +212,17 @@ pub const IDS_PER_RECEIPT_MAX: usize = 16;
 /// The first feature level at which messages name their senders, and those of lost commits are held (Q79).
 pub const ORPHANS_LEVEL: u16 = 34;
 
+/// The first feature level with tombstones and notices (Q92, P231).
+pub const TOMBSTONES_LEVEL: u16 = 35;
+
+/// The first feature level that remembers the rows which triggers have sent (O12).
+pub const SENT_ROWS_LEVEL: u16 = 35;
+
+/// The number of tombstones, and of sent rows, which is part of the stored format. Each takes about 170 bytes in the store.
+pub const RING_SLOTS: u64 = if cfg!(test) { 4 } else { 1_000_000 };
+
+/// It keeps the body of a notice below 1 KiB. All members must have the same value.
+pub const IDS_PER_NOTICE_MAX: usize = 42;
+
 /// The first sends that a replay reads to find the one that a changed send replaces (Q90). It is part of the stored format.
 pub const VERSIONS_SEARCHED_MAX: usize = 64;

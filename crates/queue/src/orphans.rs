@@ -147,6 +147,12 @@ pub enum Decision {
     Discard,
 }
 
+impl Decision {
+    pub(crate) fn discard_if(discards: bool) -> Decision {
+        if discards { Decision::Discard } else { Decision::Deliver }
+    }
+}
+
 /// What a replay does for a lost commit. The sends of the first two are no orphans.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum SenderFate {
@@ -269,7 +275,7 @@ impl ReplayPlan {
         let is_uncompared = |it: &HeldMessage| matches!(self.cause(it), Some(Cause::OutboxRow | Cause::OtherServer));
         let may_follow = held.iter().any(is_uncompared);
         let follows = |it: &HeldMessage| may_follow && self.cause(it) == Some(Cause::ReceivedOrphan);
-        held.iter().filter(|it| it.has_effect() && (is_uncompared(it) || follows(it))).count()
+        held.iter().filter(|it| (it.has_effect() || it.is_forwarded) && (is_uncompared(it) || follows(it))).count()
     }
 
     /// Adds a reported commit that the database has again.

@@ -7,6 +7,7 @@ use std::ops::Range;
 use handfast_protocol::{GlobalId, ResourceName, Xid};
 
 use crate::orphans::{Decision, LostCommit, SendId};
+use crate::tombstone::TombstoneId;
 use crate::{MessageKey, QueueId};
 
 /// A change to the ordered replay. The replays of several resources share one order.
@@ -30,6 +31,10 @@ pub enum ReplayCommand {
     Locate { messages: Vec<MessageKey> },
     /// An operator has taken note of orphans that this server no longer has (Q81).
     Accept { resource: ResourceName, sends: Vec<SendId> },
+    /// Like `Decide`, for messages that have left a tombstone (Q92).
+    DecideGone { resource: ResourceName, messages: Vec<TombstoneId>, decision: Decision },
+    /// Sends the notices that the remotes of these messages lack (P231).
+    Notify { messages: Vec<TombstoneId> },
 }
 
 /// The ordered replay that is running.

@@ -10,7 +10,8 @@ use handfast_access::GroupsClaim;
 use handfast_coordinator as coordinator;
 use handfast_forwarder::Forwarder;
 use handfast_protocol::{
-    AbortCause, Caller, ConnectionId, Gauge, GlobalId, Outcome, RequestId, ResourceName, Timestamp, UserId, Xid,
+    AbortCause, Caller, ConnectionId, Gauge, GlobalId, Outcome, RequestId, ResourceName, TABLE_ROW_HEADER, Timestamp,
+    UserId, Xid,
 };
 use handfast_queue::QueueId;
 use handfast_queue::leader::{self, Manager, Space};
@@ -73,6 +74,7 @@ mod remotes;
 mod rollbacks;
 mod routed_deliveries;
 mod sources;
+mod table_rows;
 mod topics;
 mod traces;
 mod users;
@@ -115,6 +117,7 @@ pub(crate) struct Leader {
     auditor: Auditor,
     revisions: Revisions,
     drains: BTreeMap<ResourceName, Drain>,
+    table_readers: BTreeMap<ConnectionId, table_rows::TableReader>,
     directory: Box<handfast_directory::Leader>,
 }
 
@@ -158,6 +161,7 @@ impl Leader {
             auditor: Auditor::default(),
             revisions: Revisions::new(identity.epoch),
             drains: BTreeMap::new(),
+            table_readers: BTreeMap::new(),
             directory: Box::default(),
         };
         leader.manager.set_date_offset(context.state.calendar.offset());
@@ -224,6 +228,13 @@ impl Leader {
         self.pending.connection = Some(caller.connection);
         if context.state.calendar.is_repaired() {
             context.state.calendar.convert_request(&mut req);
+        }
+        if let Request::Queue(leader::Request::Send { messages, .. }) = &mut req
+            && messages.iter().any(|message| message.properties.has_header(TABLE_ROW_HEADER))
+            && let Err(refused) = self.admit_table_rows(context, caller.connection, messages)?
+        {
+            out.push(Action::Response { request: caller.request, response: Err(refused.into()) });
+            return Ok(());
         }
         match req {
             Request::RepairClock { ahead, offset } => self.repair_clock(context, caller.request, (ahead, offset), out),
@@ -385,9 +396,10 @@ impl Leader {
             out.push(Action::Response { request: caller.request, response: Err(refused.into()) });
             return Ok(());
         }
-        // A replay does not repair an outbox, so it must not end that one's wait (O5).
+        // A replay does not repair an outbox, so it must not end that one's wait (O5, O12).
         if let coordinator::Request::ConfirmReplayed { name, .. } = &req
-            && let Some(refused) = context.state.loss_beyond_rows(name)
+            && let Some(refused) =
+                context.state.loss_beyond_rows(name).or(table_rows::loss_beyond_table_rows(context, name)?)
         {
             out.push(Action::Response { request: caller.request, response: Err(refused.into()) });
             return Ok(());
@@ -432,6 +444,7 @@ impl Leader {
         self.shown.disconnected(connection);
         self.token_claims.retain(|(other, _), _| *other != connection);
         self.detach_sources(context, connection, out);
+        self.table_readers.remove(&connection);
         self.step_manager(context, for_queues, out)
     }
 

@@ -67,6 +67,11 @@ pub enum OutboxRefused {
          then; delete the rows that were sent already from {table}, and then run: handfast resource confirm-loss {name}"
     )]
     BeyondRows { name: ResourceName, table: String, since: Timestamp },
+    #[error(
+        "the database has lost commits whose rows the server no longer knows; delete the rows that were sent already \
+         from the tables of its triggers, and then run: handfast resource confirm-loss {name}"
+    )]
+    BeyondTableRows { name: ResourceName },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -261,6 +261,7 @@ pub struct OutboundMessage {
     pub addressee: Option<QueueName>,
     pub topic: handfast_queue::topic::TopicRole,
     pub is_moved: bool,
+    pub orphan: handfast_queue::tombstone::OrphanRole,
 }
 
 /// A response from a remote, or a change in the state of its connection.

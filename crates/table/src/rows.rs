@@ -3,8 +3,8 @@
 use handfast_client::Message;
 use handfast_connector::excerpt;
 use handfast_db::{Field, JsonRows, NamedFields, Wanted};
-use handfast_protocol::check_order_key;
 use handfast_protocol::limits::BODY_BYTES_MAX;
+use handfast_protocol::{RowDigest, check_order_key};
 
 use crate::catalog::{Column, ColumnKind};
 use crate::definition::{Outbox, Property};
@@ -144,6 +144,12 @@ pub fn message(outbox: &Outbox, mut row: NamedFields) -> Result<(Message, Option
     }
     order_key.iter().try_for_each(check_order_key).map_err(|error| error.to_string())?;
     Ok((message, order_key))
+}
+
+/// Identifies a row when it comes back after a loss (O12). The server stores the result, so it must not change.
+pub fn digest(outbox: &Outbox, key: &Field, message: &Message) -> RowDigest {
+    let (table, label) = (outbox.table.value.to_string(), &message.properties.label);
+    RowDigest::of(&[table.as_bytes(), &bytes(key.clone()), label.as_bytes(), &message.body])
 }
 
 pub(crate) fn bytes(field: Field) -> Vec<u8> {

@@ -62,7 +62,7 @@ impl Machines {
     }
 
     /// `a`, `r` and `c` in three sites, of which only that of the router `r` has links. `c` has the queue `orders`.
-    fn line() -> Machines {
+    pub fn line() -> Machines {
         let mut machines = Machines::found("r", "middle");
         machines.at_founder(&["site create left", "site create right", "machine set r --router"]);
         machines.at_founder(&["site link left middle", "site link middle right"]);

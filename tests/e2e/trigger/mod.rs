@@ -10,6 +10,7 @@ mod failures;
 mod faults;
 mod foreign_keys;
 mod forms;
+mod gone_orphans;
 mod keys;
 mod literals;
 mod lost_commits;

@@ -10,7 +10,7 @@ use crate::harness::{Running, Server, http_get, until};
 use crate::http::console::submit;
 use crate::http::request;
 
-fn start() -> (Server, Connection) {
+pub fn start() -> (Server, Connection) {
     let (server, ledger) = sqlite::with_ledger("1", "create table sale (id int); create table booking (id int)");
     server.run_line("queue set orders --journal 1d").ok();
     (server, ledger)
@@ -25,7 +25,7 @@ async fn order(handfast: &Handfast, id: u32, key: &str) {
     assert!(matches!(transaction.commit().await, CommitOutcome::Committed));
 }
 
-fn send(server: &Server, id: u32, key: &str) {
+pub fn send(server: &Server, id: u32, key: &str) {
     server.run(&["send", "orders", &json!({"id": id}).to_string(), "--key", key]).ok();
 }
 
@@ -40,7 +40,7 @@ fn booked(ledger: &Connection) -> Vec<String> {
     sqlite::rows(ledger, "select cast(id as text) from booking order by rowid").concat()
 }
 
-fn lose_all(server: &Server, ledger: &Connection, restored: &str) {
+pub fn lose_all(server: &Server, ledger: &Connection, restored: &str) {
     until("all commits are complete", || resource(server)["in_doubt"] == 0);
     let lose = "delete from sale; delete from booking; delete from handfast_outcome";
     ledger.execute_batch(&format!("begin immediate; {lose}; {restored}; commit")).unwrap();
@@ -55,11 +55,11 @@ fn is_reported(server: &Server) -> bool {
     resource(server)["lost_commits"].is_object()
 }
 
-fn orphans(server: &Server) -> Vec<Value> {
+pub fn orphans(server: &Server) -> Vec<Value> {
     server.run_line("resource orphans ledger --output json").json()["orphans"].as_array().unwrap().clone()
 }
 
-fn described(orphans: &[Value]) -> Vec<String> {
+pub fn described(orphans: &[Value]) -> Vec<String> {
     let each = orphans.iter().map(|it| ["queue", "state", "cause"].map(|field| it[field].as_str().unwrap()).join(" "));
     each.collect()
 }
@@ -211,14 +211,17 @@ async fn q90_a_replay_that_decides_differently_neither_creates_nor_loses_money()
     }
     assert_eq!(replay.end().code, Some(1));
     assert_eq!(batches::shipments(&server), ["4", "50", "7"]);
-    let gone = "shipments gone not-repeated";
-    assert_eq!(described(&orphans(&server)), ["shipments waiting not-repeated", "shipments waiting replacement", gone]);
+    let versions = ["shipments waiting replacement", "shipments gone changed"];
+    let all = [&["shipments waiting not-repeated"][..], &versions, &["shipments gone not-repeated"]].concat();
+    assert_eq!(described(&orphans(&server)), all);
 
     assert!(server.run_line("resource orphans ledger --discard --all").done().contains("1 orphan discarded"));
     assert!(server.run_line("resource orphans ledger --deliver --all").done().contains("1 orphan delivered"));
     let left = orphans(&server);
-    assert_eq!(described(&left), ["shipments waiting replacement"]);
-    server.run(&["resource", "orphans", "ledger", "--discard", left[0]["id"].as_str().unwrap()]).done();
+    assert_eq!(described(&left), versions);
+    for (flag, version) in ["--discard", "--deliver"].into_iter().zip(&left) {
+        server.run(&["resource", "orphans", "ledger", flag, version["id"].as_str().unwrap()]).done();
+    }
     assert!(server.run_line("resource replay ledger").done().contains("the report has ended"));
     assert_eq!(server.queue("shipments")["messages"], 3);
 }
@@ -320,7 +323,7 @@ async fn q80_a_message_whose_sender_is_lost_again_keeps_its_turn() {
 }
 
 /// Receives a message, stores a row, and sends to these queues. The first letter of a text is its key.
-async fn handle(handfast: &Handfast, source: &str, sends: &[(&str, &str)]) -> String {
+pub async fn handle(handfast: &Handfast, source: &str, sends: &[(&str, &str)]) -> String {
     let mut transaction = handfast.begin().await.unwrap();
     let received = transaction.receive(source).await.unwrap();
     transaction.sqlite("ledger").await.unwrap().execute("insert into booking values (1)", &[]).await.unwrap();

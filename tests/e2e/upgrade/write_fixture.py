@@ -22,7 +22,6 @@ import sys
 import threading
 import time
 from pathlib import Path
-from unittest import mock
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[3] / "clients/python/src"))
 import handfast
@@ -153,6 +152,8 @@ def write_copy(hq, hf):
 
     def commit(file):
         with hf.transaction() as tx, contextlib.closing(sqlite3.connect(file)) as own:
+            # The script would recognise a copy by its path.
+            own.execute(f"create temp view pragma_database_list as select 'main' as name, '{ROOT}/moved.db' as file")
             tx.join("moved", own)
             tx.send("defined", "moved")
             tx.commit()
@@ -166,10 +167,8 @@ def write_copy(hq, hf):
     until(lambda: db.execute("select count(*) from handfast_outcome").fetchone() == (2,))
     with contextlib.closing(sqlite3.connect("copy.sqlite")) as copy:
         db.backup(copy)
-    # The client would recognise a copy of a SQLite file by itself.
-    with mock.patch("os.path.samefile"):
-        threading.Thread(target=commit, args=["copy.sqlite"], daemon=True).start()
-        until(reports("at a copy"))
+    threading.Thread(target=commit, args=["copy.sqlite"], daemon=True).start()
+    until(reports("at a copy"))
     db.close()
 
 
@@ -375,7 +374,10 @@ def write_outbox(hq, part):
 
 
 def write_orphans(hq: Server, hf: handfast.Handfast) -> None:
-    """Leaves lost senders (4C), with a discarded outbox row (4D, version 2 of 44) and a repeated request (4D)."""
+    """Leaves lost senders (4C), with a discarded outbox row (4D, version 2 of 44) and a repeated request (4D).
+
+    Also leaves a row that a trigger has sent (52), and the tombstone of its message (51), each with its slot (53).
+    """
     name = "orphaned"
 
     def request() -> None:
@@ -401,7 +403,11 @@ def write_orphans(hq: Server, hf: handfast.Handfast) -> None:
         db.executescript("delete from handfast_outcome; delete from booking")
         until(lambda: hq.json(f"resource orphans {name}")["count"] == 2)
         request()
-    hq.run(f"resource orphans {name} --discard --all")
+        hq.run(f"resource orphans {name} --discard --all")
+        db.executescript("create table event (id integer primary key); insert into event values (1)")
+    source = f"from.table = {{ resource = '{name}', table = 'event', key = 'id' }}"
+    Path("events.toml").write_text(f"{source}\nsend.queue = 'events'")
+    hq.run("queue create events\ntrigger run events.toml --until-empty\nreceive events")
 
 
 def begin_within(hq, hf, resource, db):

@@ -1,6 +1,7 @@
-//! Simulates the drain of an outbox (O1, O3, O5). Its commits are left in doubt, the server crashes or fails over, and
-//! the database returns to earlier states. Each row must become one message, in order (A70). Only the drain of the
-//! outbox's user may send as a row, and only an administrator may change its resource (A71).
+//! Simulates the drain of an outbox (O1, O3, O5), or a trigger that sends the rows of a table (O12). Its commits are left in
+//! doubt, the server crashes or fails over, and the database returns to earlier states. Each row must become one message,
+//! in order (A70). Only the drain of the outbox's user may send as a row, and only an administrator may change its
+//! resource (A71).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,7 +12,8 @@ use handfast_protocol::{
     ConnectionId, GlobalId, OUTBOX_ID_HEADER, OUTBOX_ROW_HEADER, QueueName, Resource, ResourceKind, ResourceName,
 };
 use handfast_protocol::{
-    PasswordPolicy, ResourceRequest, ResourceResponse, Rights, RowDigest, Timestamp, UserId, UserName,
+    PasswordPolicy, ResourceRequest, ResourceResponse, Rights, RowDigest, TABLE_ROW_HEADER, TableRow, Timestamp,
+    UserId, UserName,
 };
 use handfast_queue::leader::ReplayRequest;
 use handfast_queue::orphans::Decision;
@@ -31,6 +33,7 @@ use crate::outages::require;
 const STEPS: u64 = 200;
 const ROWS_KEPT: u64 = 8;
 const TABLE: &str = "outbox";
+const TRIGGER_ID_HEADER: &str = "row";
 const ADMINISTRATOR: UserId = UserId::ADMINISTRATOR;
 
 /// How often a run has reached the cases of O5.
@@ -40,7 +43,15 @@ pub struct Reached {
     pub operators: u64,
 }
 
+/// Who sends the rows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reader {
+    Drain,
+    Trigger,
+}
+
 struct World {
+    reader: Reader,
     server: Member,
     now: Timestamp,
     random: SplitMix64,
@@ -53,6 +64,7 @@ struct World {
     /// The rows that the operator has deleted.
     removed: BTreeSet<u64>,
     is_connected: bool,
+    connections: u64,
     received: Vec<u64>,
     /// The outbox's user, and one who may send and register resources.
     users: [UserId; 2],
@@ -60,12 +72,13 @@ struct World {
 }
 
 /// Plays the run of this seed, up to its first fault.
-pub fn play(seed: u64) -> Result<Reached, Violation> {
+pub fn play(reader: Reader, seed: u64) -> Result<Reached, Violation> {
     let now = Timestamp(1_000);
     let kind = if seed.is_multiple_of(2) { ResourceKind::PostgresMarker } else { ResourceKind::PostgresTwoPhase };
     let (name, id) = (ResourceName::new("shop").expect("it is a name"), Uuid::from_u128(1));
     let (address, schema) = (String::new(), String::new());
     let mut world = World {
+        reader,
         server: if seed.is_multiple_of(3) { Member::of_cluster(1, now, seed) } else { Member::new(1, now) },
         now,
         random: SplitMix64::new(seed),
@@ -75,6 +88,7 @@ pub fn play(seed: u64) -> Result<Reached, Violation> {
         inserted: 0,
         removed: BTreeSet::new(),
         is_connected: false,
+        connections: 0,
         received: Vec::new(),
         users: [ADMINISTRATOR; 2],
         reached: Reached::default(),
@@ -175,6 +189,7 @@ impl World {
     fn drain(&mut self, may_fail: bool) -> Result<(), Violation> {
         let (name, user, size) = (self.resource.name.clone(), self.users[0], 1 + self.random.below(3));
         if !std::mem::replace(&mut self.is_connected, true) {
+            self.connections += 1;
             self.ask_leader(OutboxRequest::Connected { name: name.clone() });
         }
         let rows = Vec::from_iter(self.table().take(size as usize));
@@ -182,25 +197,52 @@ impl World {
             return Ok(());
         }
         let Some(id) = self.begin(user) else { return Ok(()) };
-        let enlisted = self.ask(user, coordinator::Request::Enlist { id, resource: name.clone() });
-        let were_sent = match enlisted.and_then(|_| self.admit(id, &rows)) {
-            Some(Ok(Response::SentRows(were_sent))) => were_sent,
+        let enlisted = self.ask(user, coordinator::Request::Enlist { id, resource: name });
+        let sent = enlisted.and_then(|_| match self.reader {
+            Reader::Drain => self.send_as_drain(id, &rows),
+            Reader::Trigger => self.send_as_trigger(id, &rows),
+        });
+        match sent {
+            Some(Ok(_)) => {}
             refused => {
                 self.ask(user, coordinator::Request::Rollback { id });
                 let Some(Err(Refusal::Outbox(refused))) = refused else { return Ok(()) };
                 return if matches!(*refused, OutboxRefused::BeyondRows { .. }) { self.operate() } else { Ok(()) };
             }
+        }
+        let luck = if may_fail { self.random.below(12) } else { u64::MAX };
+        self.commit(id, rows.iter().map(|row| OrderRow { order: row.to_string(), id }).collect(), luck);
+        Ok(())
+    }
+
+    fn send_as_drain(&mut self, id: GlobalId, rows: &[u64]) -> Option<Result<Response, Refusal>> {
+        let were_sent = match self.admit(id, rows) {
+            Some(Ok(Response::SentRows(were_sent))) => were_sent,
+            refused => return refused,
         };
         for (row, was_sent) in rows.iter().zip(were_sent) {
             self.reached.repeated_rows += u64::from(was_sent);
             if !was_sent {
-                assert!(matches!(self.call(user, send(Some(id), &row.to_string())), Some(Ok(_))), "the user may send");
+                let sent = self.call(self.users[0], send(Some(id), &row.to_string()));
+                assert!(matches!(sent, Some(Ok(_))), "the user may send");
             }
         }
-        self.ask_leader(OutboxRequest::Delete { name, id, rows: rows.iter().copied().map(digest).collect() });
-        let luck = if may_fail { self.random.below(12) } else { u64::MAX };
-        self.commit(id, rows.iter().map(|row| OrderRow { order: row.to_string(), id }).collect(), luck);
-        Ok(())
+        let (name, rows) = (self.resource.name.clone(), rows.iter().copied().map(digest).collect());
+        self.ask_leader(OutboxRequest::Delete { name, id, rows })
+    }
+
+    fn send_as_trigger(&mut self, id: GlobalId, rows: &[u64]) -> Option<Result<Response, Refusal>> {
+        let of_row = |row: &u64| {
+            let header =
+                TableRow { digest: digest(*row), connection: self.connections, resource: self.resource.name.clone() };
+            let mut message = leader::NewMessage { order_key: Some(TABLE.to_owned()), ..message(orders()) };
+            message.properties.extension.push((TRIGGER_ID_HEADER.to_owned(), row.to_string().into()));
+            message.properties.extension.push((TABLE_ROW_HEADER.to_owned(), header.to_bytes().into()));
+            message
+        };
+        let (xid, messages) = (Some(local_branch(id)), rows.iter().map(of_row).collect());
+        self.reached.repeated_rows += rows.iter().filter(|row| self.received.contains(row)).count() as u64;
+        self.call(self.users[0], Request::Queue(leader::Request::Send { xid, producer: None, messages }))
     }
 
     fn commit(&mut self, id: GlobalId, rows: Vec<OrderRow>, luck: u64) {
@@ -251,7 +293,8 @@ impl World {
             self.call(ADMINISTRATOR, Request::Queue(receive.clone()))
         {
             let headers = &received.message.properties.extension;
-            let Some((_, id)) = headers.iter().find(|(header, _)| header == OUTBOX_ID_HEADER) else { continue };
+            let has_id = |(header, _): &&(String, _)| header == OUTBOX_ID_HEADER || header == TRIGGER_ID_HEADER;
+            let Some((_, id)) = headers.iter().find(has_id) else { continue };
             let row = String::from_utf8_lossy(id.as_ref()).parse::<u64>().ok();
             require(row.is_some(), "A71", || "a forged row id".to_owned())?;
             let is_new = row.is_some_and(|row| !self.received.contains(&row));

@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: 7f1b67daea883b171fe497281e0cdcac7a9932220aeda0793cc0c00b375a9080
+// Digest of its definitions: e6af478a21ec12f2a6f213d34aa70f26a711ef3f9dc0f4e826f5887c4ff819b0
 namespace Handfast;
 
 /// <summary>The fields of the protocol's messages, and the values of its enums.</summary>

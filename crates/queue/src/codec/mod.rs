@@ -17,6 +17,7 @@ mod receipt;
 mod remote;
 mod replay;
 mod stored;
+mod tombstones;
 mod topic;
 
 #[cfg(test)]
@@ -51,6 +52,9 @@ pub(crate) use stored::{
     decode_status, decode_work, encode_branch, encode_counters, encode_first_send, encode_generated, encode_group,
     encode_held, encode_message, encode_message_key, encode_meta, encode_producer, encode_producer_result,
     encode_queue, encode_staged_body, encode_status, encode_work, presence,
+};
+pub(crate) use tombstones::{
+    Slot, decode_sent_row, decode_slot, decode_tombstone, encode_sent_row, encode_slot, encode_tombstone,
 };
 pub(crate) use topic::{decode_references, decode_subscription, encode_references, encode_subscription};
 

@@ -12,14 +12,14 @@ use super::replay::{resource_name, transaction_id};
 use super::{Unreadable, read, write};
 use crate::orphans::{LostCommit, LostSender, SendId, SendRecord, SendState, SenderId, Sent, SentBy};
 
-type SenderForm = ([u8; 16], u64, u64);
+pub(super) type SenderForm = ([u8; 16], u64, u64);
 pub(super) type CommitForm = (Vec<u8>, Vec<(u32, u32)>);
 
-fn sender_form(SenderId { coordinator, epoch, sequence }: SenderId) -> SenderForm {
+pub(super) fn sender_form(SenderId { coordinator, epoch, sequence }: SenderId) -> SenderForm {
     (coordinator.0.into_bytes(), epoch, sequence)
 }
 
-fn sender_of((coordinator, epoch, sequence): SenderForm) -> SenderId {
+pub(super) fn sender_of((coordinator, epoch, sequence): SenderForm) -> SenderId {
     SenderId { coordinator: CoordinatorId(Uuid::from_bytes(coordinator)), epoch, sequence }
 }
 
@@ -44,26 +44,32 @@ pub(super) enum SendIdForm {
 const SEND_STATES: [SendState; 5] =
     [SendState::Open, SendState::Changed, SendState::Accepted, SendState::Discarded, SendState::Superseded];
 
-pub(super) fn sent_by_form(SentBy { sender, sent }: SentBy) -> (SenderForm, SentForm) {
-    let sent = match sent {
+pub(super) fn sent_form(sent: Sent) -> SentForm {
+    match sent {
         Sent::Message(ordinal) => SentForm::Message(ordinal),
         Sent::Row(row) => SentForm::Row(row.0),
         Sent::Replacement { ordinal, of } => SentForm::Replacement(ordinal, of),
         Sent::Batch => SentForm::Batch,
         Sent::Unlisted => SentForm::Unlisted,
-    };
-    (sender_form(sender), sent)
+    }
 }
 
-pub(super) fn sent_by_of((sender, sent): (SenderForm, SentForm)) -> SentBy {
-    let sent = match sent {
+pub(super) fn sent_of(form: &SentForm) -> Sent {
+    match *form {
         SentForm::Message(ordinal) => Sent::Message(ordinal),
         SentForm::Row(row) => Sent::Row(RowDigest(row)),
         SentForm::Replacement(ordinal, of) => Sent::Replacement { ordinal, of },
         SentForm::Batch => Sent::Batch,
         SentForm::Unlisted => Sent::Unlisted,
-    };
-    SentBy { sender: sender_of(sender), sent }
+    }
+}
+
+pub(super) fn sent_by_form(SentBy { sender, sent }: SentBy) -> (SenderForm, SentForm) {
+    (sender_form(sender), sent_form(sent))
+}
+
+pub(super) fn sent_by_of((sender, sent): (SenderForm, SentForm)) -> SentBy {
+    SentBy { sender: sender_of(sender), sent: sent_of(&sent) }
 }
 
 pub(super) fn send_id_form(id: SendId) -> SendIdForm {

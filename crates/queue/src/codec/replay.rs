@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::orphans::{CommitForm, SendIdForm, commit_form, commit_of, send_id_form, send_id_of};
 use super::parts::{KeyRecord, XidRecord, key_records, message_keys};
+use super::tombstones::{TombstoneIdForm, tombstone_id_form, tombstone_id_of};
 use super::{Unreadable, append_as, read, read_form, version_of, write};
 use crate::QueueId;
 use crate::orphans::Decision;
@@ -25,6 +26,9 @@ pub(super) enum ReplayRecord<'a> {
     Decide { resource: &'a str, messages: Vec<KeyRecord>, discards: bool },
     Locate { messages: Vec<KeyRecord> },
     Accept { resource: &'a str, sends: Vec<SendIdForm> },
+    // Since feature level 35.
+    DecideGone { resource: &'a str, messages: Vec<TombstoneIdForm>, discards: bool },
+    Notify { messages: Vec<TombstoneIdForm> },
 }
 
 impl<'a> From<&'a ReplayCommand> for ReplayRecord<'a> {
@@ -50,6 +54,14 @@ impl<'a> From<&'a ReplayCommand> for ReplayRecord<'a> {
             ReplayCommand::Accept { resource, sends } => {
                 Self::Accept { resource: resource.as_str(), sends: sends.iter().copied().map(send_id_form).collect() }
             }
+            ReplayCommand::DecideGone { resource, messages, decision } => Self::DecideGone {
+                resource: resource.as_str(),
+                messages: messages.iter().map(tombstone_id_form).collect(),
+                discards: *decision == Decision::Discard,
+            },
+            ReplayCommand::Notify { messages } => {
+                Self::Notify { messages: messages.iter().map(tombstone_id_form).collect() }
+            }
         }
     }
 }
@@ -72,13 +84,21 @@ impl ReplayRecord<'_> {
             Self::Decide { resource, messages, discards } => ReplayCommand::Decide {
                 resource: resource_name(resource)?,
                 messages: message_keys(messages),
-                decision: if discards { Decision::Discard } else { Decision::Deliver },
+                decision: Decision::discard_if(discards),
             },
             Self::Locate { messages } => ReplayCommand::Locate { messages: message_keys(messages) },
             Self::Accept { resource, sends } => ReplayCommand::Accept {
                 resource: resource_name(resource)?,
                 sends: sends.iter().map(send_id_of).collect(),
             },
+            Self::DecideGone { resource, messages, discards } => ReplayCommand::DecideGone {
+                resource: resource_name(resource)?,
+                messages: messages.into_iter().map(tombstone_id_of).collect(),
+                decision: Decision::discard_if(discards),
+            },
+            Self::Notify { messages } => {
+                ReplayCommand::Notify { messages: messages.into_iter().map(tombstone_id_of).collect() }
+            }
         })
     }
 }

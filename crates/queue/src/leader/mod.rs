@@ -138,7 +138,7 @@ pub use invariants::Leak;
 pub use key_list::{Blocked, KeyView};
 pub use message_search::{Matches, MessageSearch, SearchPosition, Wanted};
 pub use moves::MoveTarget;
-pub use orphans::{HeldMessage, HeldPage, LoggedCommit, LoggedPage};
+pub use orphans::{GonePage, HeldMessage, HeldPage, LoggedCommit, LoggedPage};
 pub use refusal::{QueueLimit, RequestRefused};
 pub use remotes::{Incoming, IncomingBundle, IncomingMessage, Obstacle, Taken};
 pub use replay::{ReplayProgress, ReplayRequest, Replayable};
@@ -221,6 +221,8 @@ pub struct Manager {
     replaying: BTreeSet<QueueId>,
     /// The queues in which a search has skipped a message of a lost sender (Q79).
     skipped_for_senders: BTreeSet<QueueId>,
+    /// See [`ReplayRequest::TakeChanges`].
+    has_changed_senders: bool,
     expiry: Expiry,
     journal_checks: JournalChecks,
     distribution: Distribution,
@@ -297,6 +299,7 @@ impl Manager {
             removals: Removals::default(),
             replaying: BTreeSet::new(),
             skipped_for_senders: BTreeSet::new(),
+            has_changed_senders: true,
             expiry: Expiry::default(),
             journal_checks: JournalChecks::default(),
             distribution: Distribution::default(),

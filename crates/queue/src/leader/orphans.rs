@@ -16,6 +16,7 @@ use crate::codec::Receipt;
 use crate::limits::ORPHANS_LEVEL;
 use crate::orphans::{LostSender, SendState, Sent, SentBy};
 use crate::state::State;
+use crate::tombstone::TombstoneId;
 use crate::{MessageKey, QueueId, StoredMessage};
 
 /// A message that a lost commit has sent.
@@ -36,12 +37,16 @@ pub struct HeldMessage {
     pub is_sender_replayed: bool,
     /// Whether that replay has sent a replacement (Q90).
     pub is_changed: bool,
+    pub tombstone: Option<TombstoneId>,
+    /// Whether it has left for a remote, which holds it, and reports it itself if it was consumed (P231).
+    pub is_forwarded: bool,
 }
 
 impl HeldMessage {
     /// Whether it has been consumed, and that work exists.
     pub fn has_effect(&self) -> bool {
-        self.place.is_none_or(|place| place.queue.part() == Some(QueuePart::Journal) && !self.is_consumer_lost)
+        let is_consumed = |place: MessageKey| place.queue.part() == Some(QueuePart::Journal) && !self.is_consumer_lost;
+        !self.is_forwarded && self.place.is_none_or(is_consumed)
     }
 }
 
@@ -51,6 +56,17 @@ pub struct HeldPage {
     pub messages: Vec<HeldMessage>,
     /// The position after which the search continues.
     pub next: Option<MessageKey>,
+}
+
+/// The results of one step of a search through the tombstones (Q92).
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct GonePage {
+    /// Those that nobody has decided about.
+    pub messages: Vec<HeldMessage>,
+    /// Those of any resource whose remotes lack a notice.
+    pub unnoticed: Vec<TombstoneId>,
+    /// The tombstone after which the search continues.
+    pub next: Option<TombstoneId>,
 }
 
 /// A lost commit, as the ring has it (Q78).
@@ -90,7 +106,8 @@ impl Manager {
     }
 
     #[cold]
-    pub(super) fn senders_repaired(&mut self, state: &State) {
+    pub(super) fn senders_changed(&mut self, state: &State) {
+        self.has_changed_senders = true;
         std::mem::take(&mut self.skipped_for_senders).into_iter().for_each(|queue| self.keys_reordered(queue));
         for queue in Vec::from_iter(self.peeks.iter().map(|(_, peek)| peek.queue)) {
             self.peeks.recheck(queue);
@@ -138,6 +155,8 @@ pub(super) fn find_held(
             sent: mark.sent,
             is_sender_replayed,
             is_changed: state == SendState::Changed,
+            tombstone: None,
+            is_forwarded: place.queue.part() == Some(QueuePart::Journal) && place.queue.whole().is_outgoing(),
             label: message.properties.label,
         });
     }
@@ -171,8 +190,44 @@ pub(super) fn find_sent(
                     sent: mark.sent,
                     is_sender_replayed,
                     is_changed: false,
+                    tombstone: None,
+                    is_forwarded: false,
                 });
             }
+        }
+    }
+    Ok(page)
+}
+
+pub(super) fn find_gone(
+    cx: &StepContext<'_>,
+    resource: &ResourceName,
+    after: Option<TombstoneId>,
+) -> Result<GonePage, StoreError> {
+    let (mut page, overlay) = (GonePage::default(), Overlay::new(cx.store));
+    let found = cx.state.tombstones(&overlay, after, SENDER_SEARCH_MESSAGES)?;
+    page.next = found.last().map(|(id, _)| *id).filter(|_| found.len() == SENDER_SEARCH_MESSAGES);
+    for (id, tombstone) in found {
+        page.unnoticed.extend(cx.state.due_notice(&overlay, id, &tombstone)?.map(|_| id));
+        if tombstone.decision.is_none()
+            && let Some((lost, is_sender_replayed, state)) = lost_at(cx, &overlay, resource, tombstone.mark(id))?
+            && let Some(record) = cx.state.queue(tombstone.queue)
+        {
+            page.messages.push(HeldMessage {
+                place: None,
+                id: id.message,
+                queue: record.name.clone(),
+                label: String::new(),
+                sent_at: tombstone.at,
+                sender: lost.commit.id,
+                is_consumer_lost: false,
+                is_returned: false,
+                sent: tombstone.sent,
+                is_sender_replayed,
+                is_changed: state == SendState::Changed,
+                tombstone: Some(id),
+                is_forwarded: tombstone.queue.is_outgoing(),
+            });
         }
     }
     Ok(page)

@@ -19,9 +19,11 @@ use super::in_flight::Continuation;
 use super::limits::{DELIVERY_BYTES_MAX, DELIVERY_MESSAGE_BYTES};
 use super::window::WindowEntry;
 use super::{Manager, NewBody, RequestRefused, Response, SourceName, Space};
-use crate::limits::{DUE_DATES_LEVEL, INLINE_BODY_BYTES_MAX, REFUSALS_RETAINED, STREAMS_MAX};
+use crate::limits::{DUE_DATES_LEVEL, INLINE_BODY_BYTES_MAX, REFUSALS_RETAINED, STREAMS_MAX, TOMBSTONES_LEVEL};
+use crate::orphans::{Sent, SentBy};
 use crate::remote::{Arrived, Bundle, Delivery, Refusal, RemoteCommand, ReturnPath};
 use crate::state::State;
+use crate::tombstone::{NOTICE_MARK, OrphanRole, remote_sender};
 use crate::topic::TopicRole;
 use crate::{
     Body, BodyId, Command, Done, Loads, MessageKey, More, OutgoingMessage, QueueId, QueueRecord, Refused,
@@ -71,6 +73,8 @@ pub struct IncomingMessage {
     pub topic: TopicRole,
     /// Whether the source has moved or returned the message to its outgoing queue (Q82).
     pub is_moved: bool,
+    /// The caller leaves [`OrphanRole::Notice`] only if it has authorized that.
+    pub orphan: OrphanRole,
     /// If nonzero, the length of a body that was refused during its upload and is therefore missing.
     pub too_large: usize,
     pub signature: SignatureCheck,
@@ -216,6 +220,7 @@ impl Manager {
             addressee: None,
             topic: TopicRole::None,
             is_moved: false,
+            orphan: OrphanRole::None,
             too_large: 0,
             signature: SignatureCheck::Unverified,
         };
@@ -284,7 +289,9 @@ impl Manager {
             let is_temporary = Manager::is_for_temporary(cx, &delivery.queue, &messages);
             // A bundle that has arrived before keeps its first response when the command is applied (P85).
             let requests = || messages.iter().filter(|message| message.topic.is_request());
-            let needs_write = messages.is_empty() || requests().count() < messages.len();
+            let is_exempt =
+                |message: &IncomingMessage| message.topic.is_request() || message.orphan == OrphanRole::Notice;
+            let needs_write = messages.is_empty() || !messages.iter().all(is_exempt);
             let refused = own.or_else(|| denied.filter(|_| needs_write && !is_temporary).cloned());
             let refused =
                 refused.or_else(|| requests().find_map(|request| request.request_refusal(cx, &delivery.queue)));
@@ -339,7 +346,7 @@ impl Manager {
                 (true, true) => self.arrival_target(cx, connection, message, &mut validated.capacity),
             };
             let targets: Vec<QueueId> = messages.iter().map(target).collect();
-            let arriving = |(message, target)| self.arriving(cx, (&delivery.queue, name), target, message);
+            let arriving = |(message, target)| self.arriving(cx, (delivery, name), target, message);
             bundle.messages = messages.into_iter().zip(targets).map(arriving).collect();
             validated.bundles.push(bundle);
         }
@@ -414,11 +421,19 @@ impl Manager {
     fn arriving(
         &mut self,
         cx: &mut StepContext<'_>,
-        (queue, source): (&QueueName, Option<&RemoteName>),
+        (delivery, source): (&Delivery, Option<&RemoteName>),
         target: QueueId,
         mut message: IncomingMessage,
     ) -> OutgoingMessage {
-        let path = self.open_return_path(cx, (queue, source), &mut message);
+        let path = self.open_return_path(cx, (&delivery.queue, source), &mut message);
+        let sent_by = match message.orphan {
+            _ if cx.state.level() < TOMBSTONES_LEVEL => None,
+            OrphanRole::None => None,
+            OrphanRole::Marked => {
+                Some(SentBy { sender: remote_sender(delivery.source, message.id).into(), sent: Sent::Unlisted })
+            }
+            OrphanRole::Notice => Some(NOTICE_MARK),
+        };
         let IncomingMessage { id, properties, body, age, deliver_in, order_key, options, class, topic, .. } = message;
         let undeliverable = matches!(topic, TopicRole::WithheldCopy(_)).then_some(DeadLetterReason::AccessDenied);
         let copied = match topic {
@@ -435,7 +450,8 @@ impl Manager {
         // These options have served their purpose, and must not act again if the message is moved to a remote.
         (options.journal, options.await_reached, options.trace_to) = (false, false, None);
         options.time_to_reach_queue = options.time_to_reach_queue.filter(|_| path.returned.is_some());
-        let more = More { deliver_at, due_date, order_key, options, class, copied, undeliverable, ..path }.boxed();
+        let more =
+            More { deliver_at, due_date, order_key, options, class, copied, undeliverable, sent_by, ..path }.boxed();
         let age = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
         let sent_at = Timestamp(cx.now.0.saturating_sub(age));
         let body = match body {

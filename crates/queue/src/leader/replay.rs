@@ -5,7 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 use handfast_protocol::{
-    Caller, GlobalId, MessageId, QueueName, QueuePart, RequestId, ResourceName, Timestamp, shell_word,
+    Caller, GlobalId, MessageId, QueueName, QueuePart, RequestId, ResourceName, Timestamp, UserId, shell_word,
 };
 use handfast_store::{Overlay, Store, StoreError};
 
@@ -15,7 +15,7 @@ use super::gate::Receive;
 use super::in_flight::Continuation;
 use super::locks::Owner;
 use super::moves::{arrived_between, scan_journaled};
-use super::orphans::{find_held, find_lost, find_sent};
+use super::orphans::{find_gone, find_held, find_lost, find_sent};
 use super::purge::purge_fate;
 use super::waiting::{WaitId, Waiter};
 use super::window::{Reading, WindowEntry};
@@ -24,6 +24,7 @@ use crate::limits::ORPHANS_LEVEL;
 use crate::orphans::LostSender;
 use crate::replay::{ReplayCommand, ReplayCounts};
 use crate::state::{ReceivedIds, State};
+use crate::tombstone::TombstoneId;
 use crate::{Command, Done, KeyHash, MessageKey, QueueId, QueueKey, Refused};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,6 +46,10 @@ pub enum ReplayRequest {
     /// Lists the commits here that the resource has lost, in their order, from those of this `age` or from the `first`
     /// record on. -> [`Response::LoggedPage`]
     FindLost { resource: ResourceName, age: Duration, first: Option<u64> },
+    /// Lists the tombstones of messages whose senders the resource has lost. -> [`Response::GonePage`]
+    FindGone { resource: ResourceName, after: Option<TombstoneId> },
+    /// Asks whether a lost sender or a decision has changed since this was last asked. -> [`Response::SendersChanged`]
+    TakeChanges,
     /// -> [`Response::ReplayProgress`]
     Show,
     /// A command has at most [`MOVE_BATCH`](super::limits::MOVE_BATCH) messages. -> [`Response::Done`]
@@ -146,6 +151,14 @@ impl Manager {
                 let since = Timestamp(cx.now.0.saturating_sub(Timestamp::default().after(age).0));
                 Ok(Some(Response::LoggedPage(find_lost(cx, &resource, since, first)?)))
             }
+            ReplayRequest::FindGone { resource, after } => {
+                Ok(Some(Response::GonePage(Box::new(find_gone(cx, &resource, after)?))))
+            }
+            ReplayRequest::TakeChanges => {
+                let is_changed = std::mem::take(&mut self.has_changed_senders) && cx.state.has_lost_senders();
+                let has_notices = cx.state.has_lost_senders() && cx.state.has_notices(&Overlay::new(cx.store))?;
+                Ok(Some(Response::SendersChanged { is_changed, has_notices }))
+            }
             ReplayRequest::Show => Ok(Some(Response::ReplayProgress(ReplayProgress::of(cx.state, cx.store)?))),
             ReplayRequest::Change(command) => self.change_replay(cx, caller.request, command),
         }
@@ -163,6 +176,14 @@ impl Manager {
                 return Ok(Some(Response::Done));
             }
             ReplayCommand::Add { messages } | ReplayCommand::Decide { messages, .. } => messages.clone(),
+            ReplayCommand::Notify { messages } => {
+                for id in messages {
+                    if let Some(name) = cx.state.notices_queue(&Overlay::new(cx.store), *id)? {
+                        self.open_outgoing(cx, UserId::ADMINISTRATOR, &name);
+                    }
+                }
+                Vec::new()
+            }
             _ => Vec::new(),
         };
         // A message that is left out now would come after later ones.
@@ -188,6 +209,7 @@ impl Manager {
         result: Result<Done, Refused>,
     ) {
         let Ok(Done::Committed(places)) = result else { unreachable!("a replay answers Committed, not {result:?}") };
+        self.has_changed_senders = true;
         messages.iter().for_each(|key| self.requeue(cx, *key));
         places.into_iter().for_each(|key| self.arrive(cx, key, WindowEntry::Fresh));
         cx.respond(request, Ok(Response::Done));

@@ -435,6 +435,12 @@ pub enum Response {
     /// To [`ReplayRequest::FindHeld`](super::ReplayRequest::FindHeld).
     HeldPage(super::HeldPage),
     LoggedPage(super::LoggedPage),
+    GonePage(Box<super::GonePage>),
+    /// `has_notices` says whether a source has reported a lost sender (P231).
+    SendersChanged {
+        is_changed: bool,
+        has_notices: bool,
+    },
     Queues(Vec<QueueView>),
     /// `all` counts the queues that the user may see, and `found` those that match the search.
     Found {

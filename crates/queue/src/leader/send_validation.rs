@@ -14,6 +14,7 @@ use super::senders::validate_waiting;
 use super::sends::{NO_QUEUE, Origin, Target};
 use super::{Deliver, Manager, NewBody, NewMessage, RequestRefused, Space};
 use crate::limits::ROUTED_BODIES_BYTES_MAX;
+use crate::tombstone::NOTICES_QUEUE;
 use crate::{Load, Loads, QueueId, QueueRecord, Refused, Unprotected};
 
 impl Manager {
@@ -24,9 +25,10 @@ impl Manager {
         origin: Origin,
         messages: &[NewMessage],
     ) -> Result<(Vec<Target>, Loads), RequestRefused> {
-        // A responder gains no right to the outgoing queue, and nobody needs one to reach temporary queues.
+        // A responder gains no right to the outgoing queue, and nobody needs one to reach temporary queues, or to notices.
         let creator = |name: &QueueName| {
-            let is_shared = name.at_remote().is_some_and(|(queue, _)| queue.is_all_temporary());
+            let is_shared =
+                name.at_remote().is_some_and(|(queue, _)| queue.is_all_temporary() || queue.folded() == NOTICES_QUEUE);
             if is_shared || origin.kind != SendKind::Plain { UserId::ADMINISTRATOR } else { origin.user }
         };
         loop {

@@ -254,8 +254,8 @@ impl Manager {
     ) -> Result<(), StoreError> {
         let mut cx = StepContext { state, store, now, out };
         self.is_behind = false;
-        if promoted.has_repaired_senders {
-            self.senders_repaired(state);
+        if promoted.has_changed_senders {
+            self.senders_changed(state);
         }
         promoted.reordered.into_iter().for_each(|queue| self.keys_reordered(queue));
         for key in promoted.first.into_iter().chain(promoted.placed) {

@@ -7,6 +7,7 @@ use handfast_store::{Overlay, StoreError};
 
 use super::keys::Key;
 use super::{State, records};
+use crate::limits::TOMBSTONES_LEVEL;
 use crate::orphans::{ListedSend, SendRecord};
 use crate::{KeyHash, MessageKey, OutgoingMessage, QueueKey, QueueRecord, codec};
 
@@ -44,14 +45,18 @@ impl State {
     ) -> Result<Position, StoreError> {
         // A consumed message has had its turn, and a scheduled one gets it by its time.
         let waits = |place: &MessageKey| !matches!(place.queue.part(), Some(QueuePart::Journal | QueuePart::Later));
-        let (Some(key), Some(place)) = (self.appended_key(send), record.place.filter(waits)) else {
-            return Ok(Position::Stays);
-        };
+        let Some(key) = self.appended_key(send) else { return Ok(Position::Stays) };
         let appended = records::get(overlay, &key, |bytes| codec::decode_ordinal(bytes))?;
-        let message = self.read_message(overlay, &place)?.filter(|message| message.dead_letter.is_none());
-        let Some(message) = message.filter(|_| appended.is_some_and(|ordinal| ordinal > first.ordinal)) else {
+        if appended.is_none_or(|ordinal| ordinal <= first.ordinal) {
             return Ok(Position::Stays);
-        };
+        }
+        // Its remote may be holding it (P231).
+        if first.queue.is_outgoing() && self.level >= TOMBSTONES_LEVEL {
+            return Ok(Position::TooEarly);
+        }
+        let Some(place) = record.place.filter(waits) else { return Ok(Position::Stays) };
+        let message = self.read_message(overlay, &place)?.filter(|message| message.dead_letter.is_none());
+        let Some(message) = message else { return Ok(Position::Stays) };
         // What its lost consumer has sent is held until it is consumed again, and could hold it up in turn.
         let is_replayed = message.more.is_some_and(|more| more.replayed.is_some());
         Ok(match self.without_effect(overlay, first, record.place)? {

@@ -178,10 +178,16 @@ impl State {
             match target.and_then(|queue| self.take_requests(overlay, now, queue, &messages)) {
                 Ok(queue) => {
                     for mut message in messages {
-                        if message.request_mark().is_some() {
+                        if let (true, Body::Inline(body)) = (message.is_notice(), &message.body) {
+                            self.take_notice(overlay, now, key.source, body)?;
+                        }
+                        if message.request_mark().is_some() || message.is_notice() {
                             self.drop_body_of(overlay, &message);
                             continue;
                         }
+                        // Its notice may have come first.
+                        let mark = message.more.as_ref().and_then(|more| more.sent_by);
+                        self.promoted.has_changed_senders |= self.lost_sender(overlay, mark)?.is_some();
                         let is_withheld = message.more.as_mut().and_then(|more| more.undeliverable.take()).is_some();
                         arrived.places.extend(match message.more.as_mut().and_then(|more| more.returned.take()) {
                             None if queue == QueueId::NOWHERE => self.place_or_drop(overlay, now, message)?,
@@ -239,8 +245,8 @@ impl State {
         let all = |is_it: fn(&More) -> bool| {
             !messages.is_empty() && messages.iter().all(|message| message.more.as_deref().is_some_and(is_it))
         };
-        // The leader has chosen a queue for each message.
-        if !messages.is_empty() && messages.iter().all(|message| message.queue.is_temporary()) {
+        // The leader has chosen a queue for each message, and a notice needs none.
+        if !messages.is_empty() && messages.iter().all(|message| message.queue.is_temporary() || message.is_notice()) {
             return Ok(QueueId::NOWHERE);
         }
         let found = self.queues.named(name).filter(|id| match *id {

@@ -427,6 +427,9 @@ impl Contents {
             | Key::ReplayOrder(_)
             | Key::ReplayCounts(..)
             | Key::Receipt(_)
+            | Key::Tombstone(_)
+            | Key::SentRow(_)
+            | Key::Slot(..)
             | Key::ReplaySlot(_)
             | Key::HeldKeys(_)
             | Key::Temporary

@@ -47,6 +47,10 @@ impl State {
         if message.is_replayed {
             self.end_replayed(overlay, key, commit.has_resources.then_some(xid))?;
         }
+        // A source takes its forwarded orphans for held, so a consumed one must stay listed when its journal drops it.
+        if let Some(mark) = message.held_with.filter(|mark| !is_journaled || mark.sender.is_remote()) {
+            self.write_tombstone(overlay, now, (key.queue, message.id), mark)?;
+        }
         if is_journaled || message.has_options {
             let stored = records::must_get(overlay, &Key::Message(*key), codec::decode_message)?;
             self.acknowledge_receive(overlay, now, key, &stored)?;

@@ -49,6 +49,9 @@
 //! | State | 4e Appended | queue u32, key hash | ordinal of the last send that a replay has put at the end of the key | permanent (Q91) |
 //! | State | 4f Receipt | number u64, modulo `RECEIPTS_KEPT` | time, gtrid, ids of received and sent messages | until it is overwritten (Q78) |
 //! | State | 50 Foreign | as Branch | user, an operator's decision | from prepare to phase two, or until forgotten (P104, P105) |
+//! | State | 51 Tombstone | as LostSender, manager 16 bytes, ordinal u64 | `Tombstone` | until its slot is overwritten, unless its sender is lost (Q92) |
+//! | State | 52 SentRow | digest 16 bytes | number of its slot, mark of its message | until its slot is overwritten (O12) |
+//! | State | 53 Slot | ring u8, number u64, modulo `RING_SLOTS` | number, time, key of a record 51 or 52 | until it is overwritten |
 //! | State | 2b ProducerResult | name with length byte, first sequence u64 | count, result | the window of its producer (P24) |
 //!
 //! Integers are big-endian, so byte order matches key order. Values start with a version byte. Prefixes are persisted
@@ -64,7 +67,9 @@ use uuid::Uuid;
 
 use super::arrivals::StreamKey;
 use super::empty_ranges::PRIORITY_LEVELS;
+use super::rings::RingKind;
 use crate::orphans::{SendId, SenderId};
+use crate::tombstone::TombstoneId;
 use crate::topic::SubscriptionId;
 use crate::{BodyId, GroupId, KeyHash, MessageKey, QueueId, QueueKey, StageId, Turn};
 
@@ -117,6 +122,9 @@ pub(crate) enum Key {
     Appended(QueueKey),
     Receipt(u64),
     Foreign(Xid),
+    Tombstone(TombstoneId),
+    SentRow(RowDigest),
+    Slot(RingKind, u64),
 }
 
 /// The prefix byte of each kind of key in [`Family::State`].
@@ -164,6 +172,9 @@ pub(crate) enum KeyKind {
     Appended = 0x4e,
     Receipt = 0x4f,
     Foreign = 0x50,
+    Tombstone = 0x51,
+    SentRow = 0x52,
+    Slot = 0x53,
 }
 
 impl KeyKind {
@@ -209,6 +220,9 @@ impl KeyKind {
         KeyKind::Appended,
         KeyKind::Receipt,
         KeyKind::Foreign,
+        KeyKind::Tombstone,
+        KeyKind::SentRow,
+        KeyKind::Slot,
     ];
 
     /// The half-open range of all keys of this kind.
@@ -240,6 +254,9 @@ impl Key {
             | Key::Send(_)
             | Key::Appended(_)
             | Key::Receipt(_)
+            | Key::Tombstone(_)
+            | Key::SentRow(_)
+            | Key::Slot(..)
             | Key::Stage(..)
             | Key::StagedBody(_)
             | Key::Producer(_)
@@ -307,9 +324,16 @@ impl Key {
             Key::Pending(number) => put(&mut bytes, KeyKind::Pending, &number.to_be_bytes()),
             Key::WaitingSends(number) => put(&mut bytes, KeyKind::WaitingSends, &number.to_be_bytes()),
             Key::LostSenders => bytes.put_u8(KeyKind::LostSender as u8),
-            Key::LostSender(id) => {
-                put(&mut bytes, KeyKind::LostSender, id.coordinator.0.as_bytes());
-                bytes.put_slice([id.epoch, id.sequence].map(u64::to_be_bytes).as_flattened());
+            Key::LostSender(id) => put_sender(&mut bytes, KeyKind::LostSender, id),
+            Key::Tombstone(TombstoneId { sender, message }) => {
+                put_sender(&mut bytes, KeyKind::Tombstone, sender);
+                bytes.put_slice(message.manager.as_bytes());
+                bytes.put_u64(message.ordinal);
+            }
+            Key::SentRow(row) => put(&mut bytes, KeyKind::SentRow, &row.0),
+            Key::Slot(ring, slot) => {
+                put(&mut bytes, KeyKind::Slot, &[*ring as u8]);
+                bytes.put_u64(*slot);
             }
             Key::Appended(key) => {
                 put(&mut bytes, KeyKind::Appended, &key.queue.0.to_be_bytes());
@@ -405,7 +429,7 @@ fn decode_state(rest: &mut Rest<'_>) -> Option<Key> {
         KeyKind::Status => Key::Status(rest.message_key()?),
         KeyKind::Time => Key::Time(Timestamp(rest.u64()?), rest.message_key()?),
         KeyKind::Place => {
-            let id = MessageId { manager: Uuid::from_slice(rest.take(16)?).ok()?, ordinal: rest.u64()? };
+            let id = rest.message_id()?;
             if rest.0.is_empty() { Key::Place(id) } else { Key::PlaceAt(id, rest.message_key()?) }
         }
         KeyKind::Branch => Key::Branch(rest.xid()?),
@@ -415,10 +439,10 @@ fn decode_state(rest: &mut Rest<'_>) -> Option<Key> {
         KeyKind::Pending => Key::Pending(rest.u64()?),
         KeyKind::WaitingSends => Key::WaitingSends(rest.u64()?),
         KeyKind::LostSender if rest.0.is_empty() => Key::LostSenders,
-        KeyKind::LostSender => {
-            let coordinator = CoordinatorId(Uuid::from_slice(rest.take(16)?).ok()?);
-            Key::LostSender(SenderId { coordinator, epoch: rest.u64()?, sequence: rest.u64()? })
-        }
+        KeyKind::LostSender => Key::LostSender(rest.sender()?),
+        KeyKind::Tombstone => Key::Tombstone(TombstoneId { sender: rest.sender()?, message: rest.message_id()? }),
+        KeyKind::SentRow => Key::SentRow(RowDigest(rest.take(16)?.try_into().ok()?)),
+        KeyKind::Slot => Key::Slot(*RingKind::ALL.get(usize::from(rest.u8()?))?, rest.u64()?),
         KeyKind::Appended => {
             Key::Appended(QueueKey { queue: QueueId(rest.u32()?), hash: KeyHash(rest.take(16)?.try_into().ok()?) })
         }
@@ -489,6 +513,11 @@ fn put_order_key(bytes: &mut Vec<u8>, key: &QueueKey) {
     bytes.put_slice(&key.hash.0);
 }
 
+fn put_sender(bytes: &mut Vec<u8>, kind: KeyKind, id: &SenderId) {
+    put(bytes, kind, id.coordinator.0.as_bytes());
+    bytes.put_slice([id.epoch, id.sequence].map(u64::to_be_bytes).as_flattened());
+}
+
 fn put_xid(bytes: &mut Vec<u8>, kind: KeyKind, xid: &Xid) {
     put(bytes, kind, &xid.format_id.to_be_bytes());
     put_sized(bytes, xid.gtrid.as_bytes());
@@ -543,6 +572,15 @@ impl<'a> Rest<'a> {
     fn message_key(&mut self) -> Option<MessageKey> {
         let key = MessageKey { queue: QueueId(self.u32()?), priority_level: self.u8()?, sequence: self.u64()? };
         (key.priority_level < PRIORITY_LEVELS).then_some(key)
+    }
+
+    fn message_id(&mut self) -> Option<MessageId> {
+        Some(MessageId { manager: Uuid::from_slice(self.take(16)?).ok()?, ordinal: self.u64()? })
+    }
+
+    fn sender(&mut self) -> Option<SenderId> {
+        let coordinator = CoordinatorId(Uuid::from_slice(self.take(16)?).ok()?);
+        Some(SenderId { coordinator, epoch: self.u64()?, sequence: self.u64()? })
     }
 
     fn turn(&mut self) -> Option<Turn> {
@@ -635,9 +673,14 @@ mod tests {
             any::<Option<u64>>().prop_map(|number| number.map_or(Key::NextPending, Key::Pending)),
             any::<u64>().prop_map(Key::WaitingSends),
             Just(Key::LostSenders),
-            any::<(u128, u64, u64)>().prop_map(|(id, epoch, sequence)| {
-                Key::LostSender(SenderId { coordinator: CoordinatorId(Uuid::from_u128(id)), epoch, sequence })
+            any::<(u128, u64, u64, Option<(u128, u64)>)>().prop_map(|(id, epoch, sequence, message)| {
+                let sender = SenderId { coordinator: CoordinatorId(Uuid::from_u128(id)), epoch, sequence };
+                let message =
+                    message.map(|(manager, ordinal)| MessageId { manager: Uuid::from_u128(manager), ordinal });
+                message.map_or(Key::LostSender(sender), |message| Key::Tombstone(TombstoneId { sender, message }))
             }),
+            any::<[u8; 16]>().prop_map(|row| Key::SentRow(RowDigest(row))),
+            (0..2_usize, any::<u64>()).prop_map(|(ring, slot)| Key::Slot(RingKind::ALL[ring], slot)),
             any::<[u8; 16]>().prop_map(|row| Key::Send(SendId::Row(RowDigest(row)))),
             any::<u64>().prop_map(|ordinal| Key::Send(SendId::Message(ordinal))),
             order_keys().prop_map(Key::Appended),

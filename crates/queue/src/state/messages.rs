@@ -283,6 +283,9 @@ impl State {
             self.request_placed(overlay, &key, message);
             self.leaving(&key, message)
         });
+        if let Some(mark) = leaving.as_ref().and_then(|leaving| leaving.held_with(queue)) {
+            self.write_tombstone(overlay, message.arrived_at, (queue, message.id), mark)?;
+        }
         let message = leaving.as_ref().unwrap_or(message);
         records::put(overlay, &Key::Message(key), codec::encode_message(message));
         if let Some(time) = time_of(&key, message) {

@@ -51,13 +51,16 @@ mod return_queues;
 mod returned_letters;
 mod returns;
 mod reverse_scan;
+mod rings;
 mod runs;
 mod scheduled;
+mod sent_rows;
 mod staging;
 mod subscriptions;
 mod sweep;
 mod temporary;
 mod times;
+mod tombstones;
 mod waiting_sends;
 mod work;
 
@@ -83,6 +86,7 @@ pub use outgoing::Departing;
 pub use producers::ProducerPlace;
 pub(crate) use receipts::ReceivedIds;
 pub(crate) use returns::blamed;
+pub use sent_rows::EarlierRow;
 
 use crate::command::RemovalFate;
 use crate::limits::{ORDER_LEVEL, QUEUES_MAX};
@@ -105,6 +109,7 @@ use queues::Queues;
 use recent::Recent;
 use replays::Replays;
 use return_queues::ReturnQueues;
+use rings::{Ring, RingKind};
 use staging::Staging;
 use subscriptions::Subscriptions;
 use sweep::Step;
@@ -139,6 +144,8 @@ pub struct State {
     subscriptions: Subscriptions,
     replays: Replays,
     next_receipt: u64,
+    tombstones: Ring,
+    sent_rows: Ring,
     /// See [`State::set_lost_span`].
     lost_span: Aside<Option<(Timestamp, Timestamp)>>,
     lost_senders: LostSenders,
@@ -185,6 +192,8 @@ impl State {
             subscriptions: Subscriptions::open(&overlay)?,
             replays: Replays::open(&overlay)?,
             next_receipt: receipts::next_number(&overlay)?,
+            tombstones: Ring::open(&overlay, RingKind::Tombstones)?,
+            sent_rows: Ring::open(&overlay, RingKind::SentRows)?,
             lost_span: Aside::default(),
             lost_senders: LostSenders::open(&overlay)?,
             has_distributed: Aside::default(),

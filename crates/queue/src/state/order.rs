@@ -31,8 +31,8 @@ pub struct Promoted {
     pub reordered: BTreeSet<QueueId>,
     /// Whether the time index has a new entry.
     pub has_retries: bool,
-    /// Whether messages are no longer held for a lost sender (Q80).
-    pub has_repaired_senders: bool,
+    /// Whether messages are held for a lost sender, or no longer (Q79, Q80).
+    pub has_changed_senders: bool,
     /// Messages that apply has created or put into a journal.
     pub placed: Vec<MessageKey>,
     pub settled: Vec<Settled>,
@@ -44,12 +44,12 @@ impl Promoted {
     /// Adds the changes of later entries.
     pub fn merge(
         &mut self,
-        Promoted { mut first, mut reordered, has_retries, has_repaired_senders, mut placed, mut settled, mut awaited }: Promoted,
+        Promoted { mut first, mut reordered, has_retries, has_changed_senders, mut placed, mut settled, mut awaited }: Promoted,
     ) {
         self.first.append(&mut first);
         self.reordered.append(&mut reordered);
         self.has_retries |= has_retries;
-        self.has_repaired_senders |= has_repaired_senders;
+        self.has_changed_senders |= has_changed_senders;
         self.placed.append(&mut placed);
         self.settled.append(&mut settled);
         self.awaited.append(&mut awaited);

@@ -10,12 +10,13 @@ use handfast_store::{Overlay, Store, StoreError};
 use super::keys::Key;
 use super::messages::RemovableMessage;
 use super::repeats::{change_send, checksum, is_listed, read_send};
-use super::{State, records};
+use super::{State, records, tombstones};
 use crate::command::RemovalFate;
 use crate::limits::ORPHANS_LEVEL;
 use crate::orphans::{
     Decision, ListedSend, LostCommit, LostSender, SendId, SendRecord, SendState, SenderId, Sent, SentBy,
 };
+use crate::tombstone::TombstoneId;
 use crate::{MessageKey, OutgoingMessage, QueueId, StoredMessage, codec};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -62,12 +63,18 @@ impl LostSenders {
         self.committing.iter().all(|xid| sender_of(xid) != Some(id))
     }
 
-    fn get(&self, overlay: &Overlay<'_>, id: SenderId) -> Result<Option<LostSender>, StoreError> {
-        match &self.span {
-            Some(span) if span.contains(&id) => {
-                records::get(overlay, &Key::LostSender(id), |bytes| codec::decode_lost_sender(bytes))
-            }
-            _ => Ok(None),
+    pub(super) fn span(&self) -> Option<&RangeInclusive<SenderId>> {
+        self.span.as_ref()
+    }
+
+    pub(super) fn may_include(&self, id: SenderId) -> bool {
+        self.span().is_some_and(|span| span.contains(&id))
+    }
+
+    pub(super) fn get(&self, overlay: &Overlay<'_>, id: SenderId) -> Result<Option<LostSender>, StoreError> {
+        match self.may_include(id) {
+            true => records::get(overlay, &Key::LostSender(id), |bytes| codec::decode_lost_sender(bytes)),
+            false => Ok(None),
         }
     }
 }
@@ -278,7 +285,6 @@ impl State {
                 Some(record) if commit.received.is_empty() || !record.commit.received.is_empty() => record,
                 // An operator has replayed its time span before the messages were counted.
                 Some(record) if self.is_repeated(overlay, &commit)? => {
-                    self.promoted.has_repaired_senders = true;
                     LostSender { commit, repeated_by: Some(SenderId::UNKNOWN), ..record }
                 }
                 Some(record) => LostSender { commit, ..record },
@@ -297,8 +303,8 @@ impl State {
                 true => records::delete(overlay, &Key::LostSender(id)),
                 false => save(overlay, &record),
             }
-            self.promoted.has_repaired_senders = true;
         }
+        self.promoted.has_changed_senders = true;
         self.lost_senders.save(overlay);
         Ok(())
     }
@@ -339,7 +345,7 @@ impl State {
         let before = self.lost_senders.committing.len();
         if before > 0 {
             self.lost_senders.committing.retain(|xid| self.branches.holds(xid));
-            self.promoted.has_repaired_senders |= self.lost_senders.committing.len() < before;
+            self.promoted.has_changed_senders |= self.lost_senders.committing.len() < before;
             self.lost_senders.save(overlay);
         }
     }
@@ -348,7 +354,7 @@ impl State {
     pub fn note_returned_row(&mut self, overlay: &mut Overlay<'_>, row: RowDigest, batch: GlobalId) {
         let record = SendRecord { repeated_by: Some(batch.into()), ..SendRecord::default() };
         records::put(overlay, &Key::Send(SendId::Row(row)), codec::encode_send_record(&record));
-        self.promoted.has_repaired_senders = true;
+        self.promoted.has_changed_senders = true;
     }
 
     /// Whether an operator has discarded the message of this outbox row, so that it is sent again if it comes back.
@@ -368,7 +374,10 @@ impl State {
         if self.lost_sender(overlay, message.sent_by())?.is_none_or(|lost| !lost.resources.contains(resource)) {
             return Ok(());
         }
-        if decision == Decision::Discard && self.is_in_flight(place) {
+        // A notice reaches a message that has arrived at its remote (P231).
+        let id = message.sent_by().map(|mark| TombstoneId { sender: mark.sender, message: message.id });
+        let tombstone = id.map(|id| tombstones::decide(overlay, id, decision)).transpose()?.flatten();
+        if decision == Decision::Discard && self.is_in_flight(place) && tombstone.is_none() {
             return Ok(());
         }
         let (is_journaled, sent) =
@@ -376,7 +385,9 @@ impl State {
         if let Some(id) = sent.and_then(Sent::id) {
             let is_undone = decision == Decision::Discard
                 && !matches!(sent, Some(Sent::Replacement { .. }))
-                && (!is_journaled || self.is_consumer_lost(overlay, &message)?);
+                && (!is_journaled
+                    || tombstone.is_some_and(|it| it.queue.is_outgoing())
+                    || self.is_consumer_lost(overlay, &message)?);
             let state = if is_undone { SendState::Discarded } else { SendState::Accepted };
             change_send(overlay, id, |record| record.state = state)?;
         }

@@ -23,15 +23,14 @@ fn read(overlay: &Overlay<'_>, number: u64) -> Result<Option<Receipt>, StoreErro
     records::get(overlay, &Key::Receipt(number % RECEIPTS_KEPT), |bytes| codec::decode_receipt(bytes))
 }
 
-/// The first of these numbers whose record is absent, or is not `is_before`.
-fn search(
-    overlay: &Overlay<'_>,
+/// The first of these numbers that is not `is_before`, by bisection.
+pub(super) fn search(
     Range { mut start, mut end }: Range<u64>,
-    is_before: impl Fn(&Receipt) -> bool,
+    is_before: impl Fn(u64) -> Result<bool, StoreError>,
 ) -> Result<u64, StoreError> {
     while start < end {
         let middle = start.midpoint(end);
-        match read(overlay, middle)?.is_some_and(|found| found.number == middle && is_before(&found)) {
+        match is_before(middle)? {
             true => start = middle + 1,
             false => end = middle,
         }
@@ -39,9 +38,22 @@ fn search(
     Ok(start)
 }
 
+/// The first of these numbers whose record is absent, or is not `is_before`.
+fn search_receipts(
+    overlay: &Overlay<'_>,
+    numbers: Range<u64>,
+    is_before: impl Fn(&Receipt) -> bool,
+) -> Result<u64, StoreError> {
+    search(
+        numbers,
+        |number| Ok(read(overlay, number)?.is_some_and(|found| found.number == number && is_before(&found))),
+    )
+}
+
 /// The number of the next record. It follows from the ring, and is not stored.
 pub(super) fn next_number(overlay: &Overlay<'_>) -> Result<u64, StoreError> {
-    read(overlay, 0)?.map_or(Ok(0), |first| search(overlay, first.number..first.number + RECEIPTS_KEPT, |_| true))
+    read(overlay, 0)?
+        .map_or(Ok(0), |first| search_receipts(overlay, first.number..first.number + RECEIPTS_KEPT, |_| true))
 }
 
 impl State {
@@ -89,7 +101,7 @@ impl State {
         since: Option<Timestamp>,
     ) -> Result<u64, StoreError> {
         let kept = self.oldest_receipt()..self.next_receipt;
-        search(overlay, kept, |it| since.is_some_and(|since| it.at < since))
+        search_receipts(overlay, kept, |it| since.is_some_and(|since| it.at < since))
     }
 
     /// The records from the number `first` on, as far as they are kept.
@@ -159,6 +171,6 @@ mod tests {
             let receipt = Receipt { number, at: Timestamp(number), transaction, messages: Vec::new(), sends: None };
             records::put(&mut overlay, &Key::Receipt(number % RECEIPTS_KEPT), codec::encode_receipt(&receipt));
         }
-        assert_eq!(search(&overlay, 8..12, |receipt| receipt.at < Timestamp(10)).unwrap(), 10);
+        assert_eq!(search_receipts(&overlay, 8..12, |receipt| receipt.at < Timestamp(10)).unwrap(), 10);
     }
 }

@@ -123,6 +123,10 @@ impl State {
                 let accept = |id| change_send(overlay, id, |record| record.state = SendState::Accepted);
                 sends.into_iter().try_for_each(accept)?;
             }
+            ReplayCommand::DecideGone { resource, messages, decision } => {
+                messages.into_iter().try_for_each(|id| self.apply_decide_gone(overlay, &resource, id, decision))?;
+            }
+            ReplayCommand::Notify { messages } => self.apply_notify(overlay, now, &messages)?,
         }
         Ok(Done::Committed(places))
     }

@@ -337,6 +337,7 @@ impl State {
         };
         let (repeated, mut moves) = repeated.map_or_else(Default::default, |it| (Some(it.sends), it.moves));
         self.deduplicate(overlay, now, origin.own(), &mut sends)?;
+        self.deduplicate_rows(overlay, now, origin.own(), &mut sends)?;
         mark_boundaries(&mut sends);
         let sent_by = self.mark_sends(overlay, now, origin, (&mut sends, repeated))?;
         remove_keys(&mut sends);

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::SystemTime;
 
 use handfast_access::On;
@@ -37,6 +38,8 @@ pub struct ServerStats {
     pub cluster: Arc<Cluster>,
     pub machines: Arc<Machines>,
     pub reports: ReportStatus,
+    /// The messages that their sources have reported as orphans, and that nobody has decided about (P231).
+    pub remote_orphans: AtomicUsize,
     pub store: Flusher,
     pub backup_streams: BackupStreams,
     /// The absolute path of the data directory.
@@ -98,6 +101,8 @@ impl ServerStats {
         gauges.extend(self.store.gauges());
         gauges.extend(self.disk());
         gauges.extend(self.reports.gauges(self.core.epoch().is_some()));
+        let orphans = "Messages from other servers whose senders' commits are lost";
+        gauges.push(Gauge::new("remote_orphans", orphans, self.remote_orphans.load(Ordering::Relaxed)));
         let (clock, _) = self.core.compare_clock(self.cluster.clock_reference()).await.ok()?;
         gauges.extend(clock_watch::gauges(clock));
         gauges.extend(standby_wait::gauges(self.core.standby_status().await.ok()?));

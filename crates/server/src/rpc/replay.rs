@@ -5,6 +5,7 @@ mod foreign;
 mod managers;
 mod orphans;
 mod part;
+mod remotes;
 mod repeats;
 mod survey;
 mod tally;
@@ -15,6 +16,7 @@ use handfast_protocol::{
     MarkerCheck, MarkersFound, QueueName, QueuePart, Resource, ResourceName, ResourceRequest, ResourceResponse, Rights,
 };
 use handfast_queue::leader;
+use handfast_queue::tombstone::held_by_sources;
 use handfast_state_machine::{Request, Response};
 use handfast_wire::v1;
 use handfast_wire::v1::refusal::Code;
@@ -168,7 +170,7 @@ impl Replay<'_> {
         }
         let mut survey = self.ask_all(&nothing, managers, Task::new(Step::DryRun, choice)).await?;
         // A misspelt name is refused, but the orphans of a removed resource are not.
-        if survey.merged().orphan_count == 0 {
+        if survey.merged().orphan_count == 0 && *self.name != held_by_sources() {
             view?;
         }
         if step != Step::DryRun {

@@ -76,6 +76,10 @@ fn of_outbox(context: StepContext<'_>, request: &OutboxRequest) -> Option<Change
 
 fn of_replay(context: StepContext<'_>, request: &leader::ReplayRequest) -> Option<Change> {
     let leader::ReplayRequest::Change(command) = request else { return None };
+    let decided = |resource, count: usize, decision| {
+        let verb = if decision == Decision::Deliver { "delivered" } else { "discarded" };
+        Change::new(AuditAction::ResourceReplay, resource, format!("orphans {verb}: {count}"))
+    };
     match command {
         ReplayCommand::Begin { resource, .. } => {
             Some(Change::new(AuditAction::ResourceReplay, resource, String::new()))
@@ -85,15 +89,16 @@ fn of_replay(context: StepContext<'_>, request: &leader::ReplayRequest) -> Optio
             let detail = format!("cancelled; messages: {}", replay.waiting);
             Some(Change::new(AuditAction::ResourceReplay, replay.resources.keys().next()?, detail))
         }
-        ReplayCommand::Decide { resource, messages, decision } => {
-            let verb = if *decision == Decision::Deliver { "delivered" } else { "discarded" };
-            Some(Change::new(AuditAction::ResourceReplay, resource, format!("orphans {verb}: {}", messages.len())))
+        ReplayCommand::Decide { resource, messages, decision } => Some(decided(resource, messages.len(), *decision)),
+        ReplayCommand::DecideGone { resource, messages, decision } => {
+            Some(decided(resource, messages.len(), *decision))
         }
         ReplayCommand::Accept { resource, sends } => {
             Some(Change::new(AuditAction::ResourceReplay, resource, format!("orphans accepted: {}", sends.len())))
         }
         ReplayCommand::Add { .. }
         | ReplayCommand::Locate { .. }
+        | ReplayCommand::Notify { .. }
         | ReplayCommand::Seal { .. }
         | ReplayCommand::Senders { .. } => None,
     }

@@ -125,6 +125,7 @@ impl Calendar {
                 }
             }
             Response::HeldPage(page) => self.convert(page.messages.iter_mut().map(|held| &mut held.sent_at)),
+            Response::GonePage(page) => self.convert(page.messages.iter_mut().map(|held| &mut held.sent_at)),
             Response::Stalls(stalls) => self.convert(stalls.iter_mut().map(|stall| &mut stall.since)),
             Response::Groups { groups, .. } => {
                 self.convert(groups.iter_mut().flat_map(|(_, group, ..)| [&mut group.first_at, &mut group.last_at]));

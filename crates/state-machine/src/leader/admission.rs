@@ -11,9 +11,10 @@ use handfast_protocol::{
     Caller, DeadLetterReason, OUTBOX_ID_HEADER, QueueName, RemoteName, Rights, SENDER_HEADER, UserId, UserName,
     shell_word,
 };
-use handfast_queue::leader::{self, Incoming, IncomingBundle, IncomingMessage, Obstacle, RequestRefused};
-use handfast_queue::limits::ROUTED_BODIES_BYTES_MAX;
+use handfast_queue::leader::{self, Incoming, IncomingBundle, IncomingMessage, NewBody, Obstacle, RequestRefused};
+use handfast_queue::limits::{ROUTED_BODIES_BYTES_MAX, TOMBSTONES_LEVEL};
 use handfast_queue::remote::Refusal as DeliveryRefusal;
+use handfast_queue::tombstone::{NOTICES_QUEUE, Notice, OrphanRole};
 use handfast_queue::topic::{SubscriptionKind, TopicRole, is_end_notice};
 use handfast_queue::{QueueId, SignatureCheck};
 use handfast_store::StoreError;
@@ -205,8 +206,8 @@ impl<'a> Sender<'a> {
         Sender { user: Some(principal), remote, foreign: Some(format!("{user}@{machine}")) }
     }
 
-    /// Sets a message's sender header to `name`, and authorizes a request to subscribe. Returns whether it is for
-    /// a temporary queue, which needs no permission.
+    /// Sets a message's sender header to `name`, and authorizes a request to subscribe. Returns whether it needs no
+    /// permission for `queue`, because it is a notice or for a temporary queue.
     fn admit(
         &self,
         context: StepContext<'_>,
@@ -220,8 +221,25 @@ impl<'a> Sender<'a> {
         if message.topic.is_request() {
             message.topic = self.judge_request(context, queue, message);
         }
+        if message.orphan == OrphanRole::Notice {
+            if self.may_notify(context, queue, message) {
+                return true;
+            }
+            message.orphan = OrphanRole::None;
+        }
         let addressee = message.addressee.as_ref().filter(|_| queue.is_all_temporary());
         addressee.and_then(|name| context.state.queue.queue_named(name)).is_some_and(|record| record.id.is_temporary())
+    }
+
+    /// A notice needs the permission for the queue of its messages (P231). Those of a machine had various users, and a
+    /// release must not arrive after a later notice, as a returned dead letter would.
+    fn may_notify(&self, context: StepContext<'_>, queue: &QueueName, notice: &IncomingMessage) -> bool {
+        let releases =
+            matches!(&notice.body, NewBody::Inline(body) if matches!(Notice::parse(body), Some((Notice::Release, _))));
+        let is_permitted = |queue| releases || self.foreign.is_some() || self.refusal(context, &queue).is_none();
+        queue.folded() == NOTICES_QUEUE
+            && context.state.level() >= TOMBSTONES_LEVEL
+            && QueueName::new(notice.properties.label.clone()).is_ok_and(is_permitted)
     }
 
     /// Returns a refusal if the sender may not deliver to the queue.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use handfast_protocol::{Acknowledge, DeliveryOptions, QueueName, RemoteName, UserId};
 use handfast_queue::remote::{Departure, OutgoingQueue, ReturnPath, ReturnedLetter};
+use handfast_queue::tombstone::{NOTICE_MARK, OrphanRole};
 use handfast_queue::topic::TopicRole;
 use handfast_queue::{Actor, More, StoredMessage};
 
@@ -52,6 +53,11 @@ fn outbound_message(context: StepContext<'_>, outgoing: &OutgoingQueue, message:
     let since_commit = message.reach_deadline().map_or(Duration::ZERO, |_| context.now.since(message.arrived_at));
     let actor = message.more.as_deref().and_then(|more| actor_name(context, more));
     let is_moved = message.is_moved_to_remote();
+    let orphan = match message.more.as_ref().and_then(|more| more.sent_by).filter(|_| message.dead_letter.is_none()) {
+        None => OrphanRole::None,
+        Some(NOTICE_MARK) => OrphanRole::Notice,
+        Some(_) => OrphanRole::Marked,
+    };
     let StoredMessage { id, mut properties, body, more, dead_letter, dead_attempts, dead_abandoned, .. } = message;
     let More {
         order_key, mut options, class, may_reply, requester, letter_route, addressee, copied, subscription, ..
@@ -98,6 +104,7 @@ fn outbound_message(context: StepContext<'_>, outgoing: &OutgoingQueue, message:
         addressee,
         topic,
         is_moved,
+        orphan,
     }
 }
 

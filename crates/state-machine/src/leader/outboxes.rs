@@ -4,11 +4,11 @@
 use handfast_coordinator::{self as coordinator, CallId};
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{
-    Caller, GlobalId, OUTBOX_ID_HEADER, OUTBOX_ROW_HEADER, OutboxView, RequestId, Resource, ResourceName, Timestamp,
-    UserId, UserName, Xid,
+    Caller, GlobalId, OUTBOX_ID_HEADER, OUTBOX_ROW_HEADER, OutboxView, RequestId, Resource, ResourceName,
+    TABLE_ROW_HEADER, Timestamp, UserId, UserName, Xid,
 };
 use handfast_queue::leader::{self, Messages};
-use handfast_queue::limits::ORPHANS_LEVEL;
+use handfast_queue::limits::{ORPHANS_LEVEL, SENT_ROWS_LEVEL};
 use handfast_store::StoreError;
 
 use super::Leader;
@@ -125,8 +125,8 @@ impl Leader {
         self.drains.values().any(|drain| drain.admitted == Some(id))
     }
 
-    /// Removes the headers with a row's id and digest from all messages that do not come from the drain. Below its
-    /// feature level, no commit would remove the digest.
+    /// Removes the headers with a row's id and digest from all messages that do not come from the drain, and that of a
+    /// trigger's row outside a transaction. Below their feature levels, no commit would remove the digests.
     #[inline]
     pub(super) fn remove_row_headers(&self, state: &State, caller: Caller, req: &mut Request) {
         let is_admitted = |xid: &Xid| {
@@ -138,7 +138,13 @@ impl Leader {
         if is_drained && state.level() >= ORPHANS_LEVEL {
             return;
         }
-        let is_kept = |header: &str| header != OUTBOX_ROW_HEADER && (is_drained || header != OUTBOX_ID_HEADER);
+        let is_in_transaction = matches!(&*req, Request::Queue(leader::Request::Send { xid: Some(_), .. }));
+        let is_kept = |header: &str| match header {
+            OUTBOX_ROW_HEADER => false,
+            OUTBOX_ID_HEADER => is_drained,
+            TABLE_ROW_HEADER => is_in_transaction && state.level() >= SENT_ROWS_LEVEL,
+            _ => true,
+        };
         if let Messages::Sent { messages, .. } = req.messages_mut()
             && !is(Mutant::TrustsRowHeader)
         {

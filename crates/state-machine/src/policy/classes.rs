@@ -240,6 +240,8 @@ fn queue_row(request: &leader::Request) -> Row {
             | leader::ReplayRequest::FindHeld { .. }
             | leader::ReplayRequest::FindSent { .. }
             | leader::ReplayRequest::FindLost { .. }
+            | leader::ReplayRequest::FindGone { .. }
+            | leader::ReplayRequest::TakeChanges
             | leader::ReplayRequest::Show => (Effect::None, Free, List, NoBodies, AnyCall, Queues),
         },
         Request::RetryNow { .. } => (Durable, Free, Small, NoBodies, AnyCall, Queues),

@@ -70,6 +70,7 @@ fn request(sequence: u64) -> Incoming {
         addressee: None,
         topic: TopicRole::None,
         is_moved: false,
+        orphan: Default::default(),
         too_large: 0,
         signature: Default::default(),
     };
@@ -105,6 +106,7 @@ pub fn incoming(
             addressee: message.addressee,
             topic: message.topic,
             is_moved: message.is_moved,
+            orphan: message.orphan,
             too_large: 0,
             signature: Default::default(),
         }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use handfast_client::{CommitOutcome, Message, Transaction};
 use handfast_connector::{Backoff, Guarantee, Run, Stopped, TransactionalSource, async_trait};
 use handfast_db::{Field, NamedFields};
+use handfast_protocol::{TABLE_ROW_HEADER, TableRow};
 use handfast_table::limits::{BATCH_BYTES, BATCH_ROWS};
 use handfast_table::rows::{self, Unsendable};
 use handfast_table::{Failure, Layout, Outbox, Table, commit, in_time, roll_back};
@@ -22,6 +23,8 @@ pub struct TableSource {
     /// The most rows of the next batch. It halves after a failed send, and doubles after a commit.
     limit: usize,
     in_doubt: InDoubtCheck,
+    /// See [`TableRow::connection`].
+    connection: u64,
 }
 
 #[async_trait]
@@ -41,7 +44,9 @@ impl TransactionalSource for TableSource {
     async fn run(&mut self, run: &Run) -> Result<(), Stopped> {
         let (mut table, mut backoff, mut awaits_repair) = (None, Backoff::up_to(PAUSE_MAX), false);
         while !run.is_stopping() {
-            match self.step(run, &mut table).await {
+            let stepped = self.step(run, &mut table).await;
+            self.connection += u64::from(table.is_none());
+            match stepped {
                 Ok(is_empty) => {
                     backoff.succeeded();
                     awaits_repair = !run.until_empty;
@@ -64,7 +69,7 @@ impl TransactionalSource for TableSource {
 impl TableSource {
     pub fn new(outbox: Outbox, every: Duration, destination: Destination) -> TableSource {
         let in_doubt = InDoubtCheck::default();
-        TableSource { outbox, every, destination, limit: BATCH_ROWS, in_doubt }
+        TableSource { outbox, every, destination, limit: BATCH_ROWS, in_doubt, connection: 0 }
     }
 
     /// Moves one batch, or returns true if the table is empty. If the database may have failed, `kept` is left empty,
@@ -185,7 +190,7 @@ impl TableSource {
     ) -> Result<(), Failure> {
         let mut span =
             if rows.is_empty() { None } else { Span::send(&self.destination.queues, Some(transaction.id()), None) };
-        let sent = self.send_all(transaction, rows, &mut span).await;
+        let sent = self.send_all(transaction, keys, rows, &mut span).await;
         if let Some(span) = span {
             span.sent(sent.is_ok());
         }
@@ -201,12 +206,16 @@ impl TableSource {
     async fn send_all(
         &self,
         transaction: &mut Transaction,
+        keys: &[Field],
         rows: Vec<NamedFields>,
         span: &mut Option<Span>,
     ) -> Result<(), Failure> {
         let mut sends = Vec::with_capacity(rows.len());
-        for row in rows {
-            let (mut message, of_column) = rows::message(&self.outbox, row).map_err(Failure::Stop)?;
+        for (key, row) in keys.iter().zip(rows) {
+            let (message, of_column) = rows::message(&self.outbox, row).map_err(Failure::Stop)?;
+            let (digest, resource) = (rows::digest(&self.outbox, key, &message), self.outbox.resource.value.clone());
+            let row = TableRow { digest, connection: self.connection, resource };
+            let mut message = message.header(TABLE_ROW_HEADER, row.to_bytes());
             if let Some(span) = span {
                 span.add(&mut message.properties);
             }

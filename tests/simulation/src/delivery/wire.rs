@@ -238,6 +238,7 @@ pub(crate) fn incoming(outbound: Outbound) -> Incoming {
             addressee: message.addressee,
             topic: message.topic,
             is_moved: message.is_moved,
+            orphan: message.orphan,
             too_large: 0,
             signature: Default::default(),
         }

@@ -220,6 +220,8 @@ const OF_OTHERS: &[&str] = &[
     "forgets-sent-rows",
     "remembers-unsent-rows",
     "drains-unverified",
+    "forgets-table-rows",
+    "sends-rows-unverified",
     "drains-beyond-rows",
     "refuses-late-replies",
     "drops-undeliverable-replies",

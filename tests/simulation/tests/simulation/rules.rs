@@ -992,6 +992,13 @@ const RULES: &[(&str, &str, &[&str])] = &[
         "a batch overtakes one whose trigger has crashed before its report",
         &["tests/e2e/connectors/table/kills.rs::o11_a_batch_does_not_overtake_that_of_another_trigger"],
     ),
+    ("O12", "a failover repeats the messages of a trigger's last rows", &["forgets-table-rows"]),
+    ("O12", "the rows are sent again before their loss is noticed", &["sends-rows-unverified"]),
+    (
+        "P231",
+        "another server ships an order that the database lacks",
+        &["tests/e2e/trigger/gone_orphans.rs::p231_a_remote_holds_forwarded_orphans_until_their_source_decides"],
+    ),
     ("S15", "a crash keeps the change and loses the record", &["records-after-change"]),
     ("S18", "a signed order is sent again to another queue", &["admits-other-queues"]),
     ("S22", "a stolen access key is enough to forge orders", &["admits-any-key"]),

@@ -128,6 +128,7 @@ fn a_delivery_is_bounded() {
         addressee: None,
         topic: handfast_queue::topic::TopicRole::None,
         is_moved: false,
+        orphan: Default::default(),
         too_large: 0,
         signature: Default::default(),
     };

@@ -9,6 +9,7 @@ use handfast_protocol::{CoordinatorId, DeliveryPlace, Incarnation, MessageId, Qu
 use handfast_queue::Body;
 use handfast_queue::leader::{Incoming, IncomingBundle, IncomingMessage, Obstacle, Taken};
 use handfast_queue::remote::{BundleRefused, Gap, Refusal, ReturnPath, ReturnedLetter};
+use handfast_queue::tombstone::OrphanRole;
 use handfast_queue::topic::{Copied, TopicRole};
 use handfast_state_machine::{
     Approach, Attached, Attachment, Fetched, LinkEvent, Outbound, OutboundBundle, OutboundMessage, RemoteRequest,
@@ -171,6 +172,11 @@ fn message(wire: v1::DeliveredMessage) -> Result<IncomingMessage, Malformed> {
             }
         },
         is_moved: wire.moved,
+        orphan: match (wire.orphan_notice, wire.has_sender) {
+            (true, _) => OrphanRole::Notice,
+            (false, true) => OrphanRole::Marked,
+            (false, false) => OrphanRole::None,
+        },
         too_large: usize::try_from(wire.too_large).unwrap_or(usize::MAX),
         signature: Default::default(),
     })
@@ -192,6 +198,7 @@ fn encode_message(message: OutboundMessage) -> v1::DeliveredMessage {
         addressee,
         topic,
         is_moved,
+        orphan,
     } = message;
     let copied = if let TopicRole::Copy(copied) = &topic { Some(copied) } else { None };
     let (content, body_length) = match body {
@@ -224,6 +231,8 @@ fn encode_message(message: OutboundMessage) -> v1::DeliveredMessage {
         topics_passed: copied.map_or(0, |copied| copied.passed.into()),
         subscription_request: topic.is_request(),
         moved: is_moved,
+        has_sender: orphan == OrphanRole::Marked,
+        orphan_notice: orphan == OrphanRole::Notice,
     }
 }
 

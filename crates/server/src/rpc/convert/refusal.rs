@@ -3,7 +3,7 @@
 use handfast_protocol::Outcome;
 use handfast_queue as queue;
 use handfast_queue::leader;
-use handfast_state_machine::Refusal;
+use handfast_state_machine::{OutboxRefused, Refusal};
 use handfast_wire::v1::refusal::Code;
 use handfast_wire::{Malformed, v1};
 
@@ -28,7 +28,11 @@ fn code_of(refusal: &Refusal) -> Code {
         Refusal::Coordinator(refused) => transactions::refusal_code(refused),
         Refusal::Access(refused) => access::refusal_code(refused),
         Refusal::Directory(refused) => directory::refusal_code(refused),
-        Refusal::Outbox(_) => Code::Invalid,
+        Refusal::Outbox(refused) => match **refused {
+            // A trigger waits, as for a full queue.
+            OutboxRefused::Unverified | OutboxRefused::BeyondTableRows { .. } => Code::TooMuch,
+            _ => Code::Invalid,
+        },
         Refusal::Denied(_) | Refusal::OtherUsers | Refusal::NoUser => Code::AccessDenied,
         Refusal::NotLeader => Code::NotLeader,
         Refusal::OwnCoordinator | Refusal::ReservedXid { .. } => Code::Invalid,

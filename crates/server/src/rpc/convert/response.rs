@@ -79,7 +79,12 @@ fn encode_queue_response(response: leader::Response) -> Wire {
         Response::UnknownProducer => Wire::Producer(v1::Producer::default()),
         Response::Received(message) => Wire::Received(Box::new(encode_received(*message))),
         Response::ReceivedMany(messages) => Wire::ReceivedMany(encode_batch(messages, None)),
-        Response::Replayable(_) | Response::ReplayProgress(_) | Response::HeldPage(_) | Response::LoggedPage(_) => {
+        Response::Replayable(_)
+        | Response::ReplayProgress(_)
+        | Response::HeldPage(_)
+        | Response::LoggedPage(_)
+        | Response::GonePage(_)
+        | Response::SendersChanged { .. } => {
             unreachable!("only the server runs a replay")
         }
         Response::Stalls(stalls) => Wire::Stalls(v1::Stalls { stalls: stalls.into_iter().map(encode_stall).collect() }),

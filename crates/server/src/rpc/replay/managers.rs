@@ -14,6 +14,7 @@ use tokio::time::{sleep, timeout};
 
 use super::orphans::OrphanChoice;
 use super::part::{Lost, Task};
+use super::remotes::exchange_notices;
 use super::survey::{Part, Survey};
 use super::{Refused, Replay};
 use crate::auth::authenticator::Principal;
@@ -21,8 +22,12 @@ use crate::limits::{LOSS_REPORTED_EVERY, LOSS_WAIT, LOST_IDS_AT_ONCE};
 use crate::rpc::convert;
 use crate::rpc::unary::AdminService;
 
-/// Tells the queue managers of each new loss, so that they hold the messages of its commits. It never returns.
+/// Tells other servers of each new loss, so that they hold the messages of its commits. It never returns.
 pub async fn report_losses(service: Arc<AdminService>) {
+    tokio::join!(tell_managers(&service), Box::pin(exchange_notices(&service)));
+}
+
+async fn tell_managers(service: &AdminService) {
     let (principal, mut told) = (Principal::own(), BTreeMap::<(ResourceName, ResourceName), LostCommits>::new());
     loop {
         sleep(LOSS_REPORTED_EVERY).await;
@@ -30,7 +35,7 @@ pub async fn report_losses(service: Arc<AdminService>) {
         let managers = views.iter().map(|view| &view.resource).filter(|it| it.kind == ResourceKind::Service);
         let losses = views.iter().filter_map(|view| Some((&view.resource.name, view.lost?)));
         let pairs = losses.flat_map(|(name, lost)| managers.clone().map(move |manager| (name, lost, manager)));
-        let (service, principal, before) = (&*service, &principal, &told);
+        let (principal, before) = (&principal, &told);
         let calls = Vec::from_iter(pairs.map(|(name, lost, manager)| async move {
             let (key, replay) = ((name.clone(), manager.name.clone()), Replay { service, name, principal });
             // A hanging queue manager must not keep the others from hearing of the next loss.

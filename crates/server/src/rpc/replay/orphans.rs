@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use handfast_protocol::Timestamp;
 use handfast_queue::leader::limits::MOVE_BATCH;
-use handfast_queue::leader::{self, HeldMessage, HeldPage, ReplayRequest};
+use handfast_queue::leader::{self, GonePage, HeldMessage, HeldPage, ReplayRequest};
 use handfast_queue::orphans::{Cause, Decision, ReplayPlan};
 use handfast_queue::replay::ReplayCommand;
 use handfast_wire::v1;
@@ -52,7 +52,12 @@ impl Replay<'_> {
             self.change(ReplayCommand::Decide { resource: self.name.clone(), messages: places.to_vec(), decision })
                 .await?;
         }
-        let gone = messages.iter().filter(|message| message.place.is_none()).filter_map(|it| it.sent.id());
+        for ids in Vec::from_iter(messages.iter().filter_map(|message| message.tombstone)).chunks(MOVE_BATCH) {
+            self.change(ReplayCommand::DecideGone { resource: self.name.clone(), messages: ids.to_vec(), decision })
+                .await?;
+        }
+        let gone =
+            messages.iter().filter(|it| it.place.is_none() && it.tombstone.is_none()).filter_map(|it| it.sent.id());
         for sends in Vec::from_iter(gone).chunks(MOVE_BATCH) {
             self.change(ReplayCommand::Accept { resource: self.name.clone(), sends: sends.to_vec() }).await?;
         }
@@ -73,9 +78,28 @@ impl Replay<'_> {
         }
     }
 
+    /// The results of a whole search through the tombstones.
+    pub(super) async fn gone(&self) -> Result<GonePage, Refused> {
+        let mut all = GonePage::default();
+        loop {
+            let find = ReplayRequest::FindGone { resource: self.name.clone(), after: all.next };
+            let leader::Response::GonePage(page) = self.ask_queues(find).await? else { unreachable!("it asked that") };
+            all.messages.extend(page.messages);
+            all.unnoticed.extend(page.unnoticed);
+            all.next = page.next;
+            if all.next.is_none() {
+                return Ok(all);
+            }
+        }
+    }
+
     /// The held messages, and the orphans that no queue or journal has any more.
     pub(super) async fn held_or_gone(&self, lost: &Lost, tally: &Tally) -> Result<Vec<HeldMessage>, Refused> {
         let mut held = self.held(lost.since()).await?;
+        // A message that waits in an outgoing queue has a tombstone already.
+        let placed = BTreeSet::from_iter(held.iter().map(|message| message.id));
+        let gone = self.gone().await?.messages.into_iter();
+        held.extend(gone.filter(|it| tally.plan.cause(it).is_some() && !placed.contains(&it.id)));
         let mut listed = BTreeSet::from_iter(held.iter().map(|message| message.sent.id()));
         let is_gone = |sent: &&HeldMessage| tally.plan.cause(sent).is_some() && listed.insert(sent.sent.id());
         held.extend(tally.sent.iter().filter(is_gone).cloned());
@@ -99,6 +123,7 @@ pub(super) fn list(held: &[HeldMessage], plan: &ReplayPlan, report: &mut v1::Los
 
 fn encode((message, cause): (&HeldMessage, Cause)) -> v1::Orphan {
     let state = match message.place {
+        _ if message.is_forwarded => "forwarded",
         None => "gone",
         Some(_) if message.is_consumer_lost => "unreplayed",
         Some(_) if message.has_effect() => "consumed",
