@@ -70,7 +70,7 @@ impl<'e> From<&'e DbError> for Refusal<'e> {
 impl Refusal<'_> {
     /// The fault by the lists alone. `is_of_work`: a statement or a function refused, and not the end of the transaction.
     fn listed(self, is_of_work: bool) -> Fault {
-        if codes::REFUSES_ALL.iter().any(|name| *name == self.routine) {
+        if codes::REFUSES_ALL.contains(&self.routine) {
             Fault::World
         } else if is_of_work && begins(codes::UNLISTED, self.code) {
             Fault::Unlisted
@@ -86,7 +86,7 @@ impl Refusal<'_> {
 
     /// Whether a command that takes no values is wrong if it gets this refusal.
     pub fn is_of_command(self) -> bool {
-        begins(codes::COMMAND, self.code) && !codes::REFUSES_ALL.iter().any(|name| *name == self.routine)
+        begins(codes::COMMAND, self.code) && !codes::REFUSES_ALL.contains(&self.routine)
     }
 
     pub fn fault(self, stage: StatementStage) -> Fault {
@@ -96,7 +96,7 @@ impl Refusal<'_> {
             return Fault::Statement;
         }
         if self.code == INSUFFICIENT_PRIVILEGE {
-            return if codes::REFUSES_ROWS.iter().any(|name| *name == self.routine) {
+            return if codes::REFUSES_ROWS.contains(&self.routine) {
                 Fault::Message
             } else {
                 Fault::Statement
