@@ -136,7 +136,7 @@ impl AdminService {
 
     async fn judge(&self, blame: &v1::Blame) -> Verdict {
         let mut resources = Vec::new();
-        if weighed(blame).any(|cause| needs_resource(cause)) {
+        if weighed(blame).any(needs_resource) {
             // A server that cannot list its resources refuses the rollback too.
             resources.extend(self.views().await.into_iter().flatten().map(|view| view.resource));
         }
