@@ -146,10 +146,9 @@ async fn postgres_refuses_what_would_split_the_transaction() -> anyhow::Result<(
     server.add_database("shop", &postgres.url()).await?;
     postgres.psql(BOOKING)?;
     let (hf, pool) = (server.client(), PgPool::connect(&postgres.url()).await?);
-    for (sql, error, rows) in [
-        ("insert into booking values ('bad')", "has caught an error", "0"),
-        ("commit", "Committed rows stay", "1"),
-    ] {
+    for (sql, error, rows) in
+        [("insert into booking values ('bad')", "has caught an error", "0"), ("commit", "Committed rows stay", "1")]
+    {
         let mut tx = hf.begin().await?;
         tx.send("shipments", Message::text("lamp")).await?;
         let db = tx.join("shop", &pool).await?;
