@@ -96,11 +96,7 @@ impl Refusal<'_> {
             return Fault::Statement;
         }
         if self.code == INSUFFICIENT_PRIVILEGE {
-            return if codes::REFUSES_ROWS.contains(&self.routine) {
-                Fault::Message
-            } else {
-                Fault::Statement
-            };
+            return if codes::REFUSES_ROWS.contains(&self.routine) { Fault::Message } else { Fault::Statement };
         }
         let is_of_text = !self.is_inside && begins(codes::TEXT, self.code);
         let is_stale_plan = !self.is_inside && self.code == FEATURE_NOT_SUPPORTED;
