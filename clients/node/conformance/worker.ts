@@ -66,7 +66,7 @@ const ofKnex = (db: Knex.Transaction = assert.fail()): Statements => ({
 
 /** Knex refuses statements after its rollback. Drizzle passes them to the connection, which this does too. */
 async function likeDrizzle(db: Knex.Transaction = assert.fail()): Promise<Statements> {
-  const connection = (await (db.client as Knex.Client).acquireConnection()) as pg.Client | { promise(): Connection };
+  const connection = (await (db.client as Knex.Client).acquireConnection()) as Connection | { promise(): Connection };
   return ofDriver("promise" in connection ? connection.promise() : connection);
 }
 
@@ -152,9 +152,8 @@ for (const handler of process.env.WORKER_HANDLERS?.split(" ") ?? []) {
       obey(tx, text, ofDriver(dbs[resource] as Connection)),
     );
   } else if (mode === "within") {
-    // No session of SQLite can be ended, so there only the ORM can refuse a late statement.
     worker.handler(queue, { ...options, within }, async (tx, { text }, { [resource]: db }) =>
-      obey(tx, text, ofKnex(db), url.startsWith("sqlite:") ? undefined : await likeDrizzle(db)),
+      obey(tx, text, ofKnex(db), await likeDrizzle(db)),
     );
   } else {
     worker.handler(queue, options, (tx, { text }) => obey(tx, text));

@@ -5,8 +5,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type pg from "pg";
 import { Handfast, Reject, type Received, type RunHandler, type Transaction } from "../src/index.js";
 import { Depth } from "../src/worker/depth.js";
-import { assertStored, clear, hf, loggingWorker, pool, servers } from "./events.js";
-import { eventually } from "./servers.js";
+import { assertStored, clear, hf, pool, servers } from "./events.js";
+import { eventually, loggingWorker } from "./servers.js";
 
 type Db = Pick<pg.Client, "query">;
 type Step = (tx: Transaction, db: Db, order: Received) => unknown;
@@ -50,7 +50,7 @@ function booking(step: Step) {
 
 /** Works off the orders, and returns the log. */
 async function work(way: (typeof WAYS)[number], step: Step, shop = adapter): Promise<string[]> {
-  const [worker, log] = loggingWorker();
+  const [worker, log] = loggingWorker(hf);
   const options = way === "join" ? { join: { shop: pool }, prefetch: 64 } : { within: { shop } };
   const emptied = eventually(async () => (await hf.queue("orders").catch(ignore))?.messages === 0);
   worker.handler("orders", options, booking(step));
@@ -96,7 +96,7 @@ test("the consumers of a worker share 32 MiB for their prefetched messages", asy
   await clear();
   // Each of 128 consumers gets 256 KiB, which is room for four of these orders.
   await hf.sendMany("orders", Array<string>(20).fill("x".repeat(60_000)));
-  const [[worker], prefetched] = [loggingWorker(), [] as number[]];
+  const [[worker], prefetched] = [loggingWorker(hf), [] as number[]];
   worker.handler("shipments", { concurrency: 127, prefetch: 64 }, ignore);
   worker.handler("orders", { prefetch: 64 }, async () => {
     // This request follows the prefetch on the same session.

@@ -5,6 +5,7 @@ import { execFile } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { connect as dial, createServer, type AddressInfo, type Socket } from "node:net";
+import { DatabaseSync } from "node:sqlite";
 import { after, beforeEach, test, type TestContext } from "node:test";
 import { setImmediate, setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
@@ -14,11 +15,11 @@ import createKnex from "knex";
 import mysql from "mysql2/promise";
 import pg from "pg";
 import Cursor from "pg-cursor";
-import { ignore, Turns } from "../src/concurrency.js";
-import { connect, EndedByProgram, Handfast, PrivateKey, RefusalCode, RolledBack, Worker } from "../src/index.js";
+import { Turns } from "../src/concurrency.js";
+import { connect, EndedByProgram, Handfast, PrivateKey, RefusalCode, RolledBack } from "../src/index.js";
 import type { Execute, Received, RunHandler, Transaction } from "../src/index.js";
 import { close, execute, open, type Connection } from "./databases.js";
-import { eventually, startServers } from "./servers.js";
+import { eventually, loggingWorker, startServers } from "./servers.js";
 
 const INSERT = "insert into booking values ('order')";
 const servers = await startServers();
@@ -1115,7 +1116,7 @@ test("a worker's Knex transaction refuses a commit, is flushed, and leaves Maria
   const session = () => knex.first<object>(knex.raw("connection_id(), @@autocommit, @@wait_timeout"));
   const adapter = (run: RunHandler) =>
     knex.transaction((db) => run(Object.assign(db, { flush: () => db.raw(INSERT) }), (sql) => db.raw(sql)));
-  const [before, worker] = [await session(), new Worker(hf, { logger: { info: ignore, warn: ignore, error: ignore } })];
+  const [before, [worker]] = [await session(), loggingWorker(hf)];
   worker.handler(queue, { within: { mariadb: adapter } }, async (_, { abandoned }, { mariadb: db }) => {
     await db.raw(INSERT);
     await [() => db.commit(), () => db.rollback()][abandoned]?.();
@@ -1124,6 +1125,32 @@ test("a worker's Knex transaction refuses a commit, is flushed, and leaves Maria
   await worker.run();
   assert.deepEqual(await session(), before);
   await assertStored([], 2);
+});
+
+test("a branch of a failed handler writes nothing to its SQLite connection, and may use another", async (t) => {
+  const other = new Sqlite(":memory:");
+  for (const db of [new Sqlite(sqlite.name), new DatabaseSync(sqlite.name)]) {
+    t.after(() => db.close());
+    const [prepared, [worker], retried] = [db.prepare(INSERT), loggingWorker(hf), new AbortController()];
+    const adapter = (run: RunHandler) =>
+      run(db.exec("begin"), (sql) => db.exec(sql)).finally(() => db.exec(late.length > 0 ? "commit" : "rollback"));
+    const writes = [() => db.exec(INSERT), () => prepared.run(), () => other.exec("select 1")];
+    let [branches, late] = [[] as Promise<unknown>[], [] as string[]];
+    worker.handler(queue, { within: { sqlite: adapter } }, async (_, { redelivered }) => {
+      prepared.run();
+      if (!redelivered) {
+        branches = writes.map((write) => once(retried.signal, "abort").then<unknown>(write));
+        await Promise.all([...branches, Promise.reject(new Error("a bug"))]);
+      }
+      retried.abort();
+      late = (await Promise.allSettled(branches)).map(({ status }) => status);
+      worker.stop();
+    });
+    await worker.run();
+    assert.deepEqual(late, ["rejected", "rejected", "fulfilled"]);
+    await hf.send(queue, "order");
+  }
+  await assertStored([[0, 0]], 2);
 });
 
 test("within must be awaited, and so must the calls of its body", async (t) => {

@@ -8,7 +8,7 @@ import { ignore } from "../src/concurrency.js";
 import { connect, Handfast, Worker } from "../src/index.js";
 import type { Adapter, Execute, Handled, Received, Transaction } from "../src/index.js";
 import { groupTimes } from "../src/worker/policy.js";
-import { eventually, startServers } from "./servers.js";
+import { eventually, loggingWorker, startServers } from "./servers.js";
 
 /** An open transaction of the framework. */
 export interface Open {
@@ -24,6 +24,8 @@ export interface Framework {
   transaction(run: (open: Open) => Promise<unknown>): Promise<unknown>;
   executeOnPool: Execute;
   close(): Promise<unknown>;
+  /** Its driver is not pg. */
+  hidesConnection?: boolean;
 }
 
 type Opener = (url: string) => Framework | Promise<Framework>;
@@ -194,18 +196,11 @@ function testEndsOfTheFramework(db: Framework): void {
   });
 }
 
-/** Returns a worker, and the lines of its log. */
-export function loggingWorker(client = hf): [Worker, string[]] {
-  const log: string[] = [];
-  const note = (text: string): unknown => log.push(text);
-  return [new Worker(client, { logger: { info: note, warn: note, error: note } }), log];
-}
-
 function testWorker(db: Framework): void {
   const shop: Adapter<Open> = (run) => db.transaction((open) => run(open, open.execute)) as Promise<Handled<Open>>;
 
   test("a worker outlives the loss of its handler's connection", async () => {
-    const [worker] = loggingWorker();
+    const [worker] = loggingWorker(hf);
     const open = "from pg_stat_activity where state = 'idle in transaction' and query ilike '%booking%'";
     worker.handler("orders", { within: { shop } }, async (tx, order, databases) => {
       await databases.shop.insert("lamp");
@@ -220,8 +215,21 @@ function testWorker(db: Framework): void {
     await assertStored(DONE);
   });
 
+  test("a handler stores nothing after its refused COMMIT", { skip: db.hidesConnection }, async () => {
+    const [worker] = loggingWorker(hf);
+    worker.handler("orders", { within: { shop } }, async (_, order, { shop: open }) => {
+      await open.insert("lamp");
+      await Promise.allSettled([open.execute("COMMIT"), open.insert("queued")]);
+      await Promise.allSettled([open.insert("later")]);
+      assert(order.redelivered, "a bug");
+      worker.stop();
+    });
+    await worker.run();
+    await assertStored({ dead: ["lamp"] });
+  });
+
   test("a branch of Promise.all writes nothing after a failure, and only such a failure ends the session", async () => {
-    const [[worker], sessions] = [loggingWorker(), [] as unknown[]];
+    const [[worker], sessions] = [loggingWorker(hf), [] as unknown[]];
     const open = "select pid from pg_stat_activity where state = 'idle in transaction'";
     let late: Promise<unknown> | undefined;
     worker.handler("orders", { within: { shop } }, async (tx, _, databases) => {
@@ -243,7 +251,7 @@ function testWorker(db: Framework): void {
   });
 
   test("with commitEvery, calls share transactions, and only a bad order fails", async () => {
-    const [[worker], ids, good] = [loggingWorker(), new Map<string, unknown>(), ["lamp", "a", "b", "c", "d", "e"]];
+    const [[worker], ids, good] = [loggingWorker(hf), new Map<string, unknown>(), ["lamp", "a", "b", "c", "d", "e"]];
     groupTimes.factor = 1_000;
     await hf.sendMany("orders", [...good.slice(1), "bad"]);
     worker.handler("orders", { within: { shop }, commitEvery: 4 }, async (tx, { text }, databases) => {
@@ -260,7 +268,7 @@ function testWorker(db: Framework): void {
   });
 
   test("a handler that was given up stores nothing when it goes on", async () => {
-    const [worker, log] = loggingWorker();
+    const [worker, log] = loggingWorker(hf);
     let late: Promise<unknown> | undefined;
     worker.handler("orders", { within: { shop }, timeout: 1_500 }, async (tx, _, databases) => {
       await databases.shop.insert("lamp");

@@ -113,8 +113,8 @@ for (const way of ["join", "within"] as const) {
 
 const rollBackAndFail: Step = (db, order) => (order === 2 ? execute(db, "rollback") : order === 4 && refuse(db));
 
-test("no row repeats after a call has rolled back the transaction of within", async () => {
-  assert.deepEqual(await work("sqlite", "within", rollBackAndFail), { rows: [0, 3, 4], sent: [0], dead: [1, 2, 3, 4] });
+test("at SQLite, the calls after a call's own rollback store nothing", async () => {
+  assert.deepEqual(await work("sqlite", "within", rollBackAndFail), { rows: [0], sent: [0], dead: [1, 2, 3, 4] });
   assert.match((await hf.peek("dead-letter"))[0]?.deadLetter?.error ?? "", /in its group of commitEvery/);
 });
 

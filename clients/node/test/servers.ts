@@ -9,6 +9,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
+import { Worker, type Handfast } from "../src/index.js";
 
 const DATABASES = `
 import contextlib, sys, private_servers
@@ -35,6 +36,13 @@ export async function eventually(condition: () => unknown): Promise<void> {
     assert(Date.now() < until, "the condition has not come true within a minute");
     await sleep(10);
   }
+}
+
+/** Returns a worker, and the lines of its log. */
+export function loggingWorker(client: Handfast): [Worker, string[]] {
+  const log: string[] = [];
+  const note = (text: string): unknown => log.push(text);
+  return [new Worker(client, { logger: { info: note, warn: note, error: note } }), log];
 }
 
 async function firstWords(output: NodeJS.ReadableStream): Promise<string[]> {

@@ -5,8 +5,8 @@ import { beforeEach, test } from "node:test";
 import Database from "better-sqlite3";
 import pg from "pg";
 import { Handfast, Reject, RetryAfter, Worker, type Hook, type RunHandler } from "../src/index.js";
-import { assertStored, clear, hf, isAttached, loggingWorker, pool, servers, url } from "./events.js";
-import { eventually } from "./servers.js";
+import { assertStored, clear, hf, isAttached, pool, servers, url } from "./events.js";
+import { eventually, loggingWorker } from "./servers.js";
 
 const INSERT = "insert into booking (body) values ($1)";
 const nightly = { skip: !process.env.HANDFAST_NIGHTLY };
@@ -77,7 +77,7 @@ test("handlers with different selectors share a queue", async () => {
 
 test("Reject in a batch dead-letters only the bad message", async () => {
   await hf.sendMany("orders", ["lamp", "junk", "lamp"]);
-  const [worker] = loggingWorker();
+  const [worker] = loggingWorker(hf);
   worker.handler("orders", { join: { shop: () => pool }, batch: 10 }, async (_, orders, { shop }) => {
     for (const { text } of orders) {
       await (text === "junk" ? Promise.reject(new Reject(text)) : shop.query(INSERT, [text]));
@@ -116,7 +116,7 @@ test("a worker outlasts outages, keeps its connection after a failure, and repla
     backend = (await client.query<{ pid: number }>("select pg_backend_pid() as pid")).rows[0]?.pid ?? 0;
     return client;
   };
-  const [worker, log] = loggingWorker();
+  const [worker, log] = loggingWorker(hf);
   worker.handler("orders", { join: { shop: open } }, async (_, order, { shop }) => {
     assert(order.redelivered || order.text !== "lamp", "a bug");
     await shop.query(INSERT, [order.text]);
@@ -138,7 +138,7 @@ test("a worker outlasts outages, keeps its connection after a failure, and repla
 
 test("an error of the schema is logged once, also behind 25P02, and the consumer does not pause", async () => {
   await hf.send("orders", "lamp");
-  const [worker, log] = loggingWorker();
+  const [worker, log] = loggingWorker(hf);
   let calls = 0;
   worker.handler("orders", { join: { shop: pool } }, (_tx, _order, { shop }) => {
     if (++calls === 3) {
@@ -155,7 +155,7 @@ test("an error of the schema is logged once, also behind 25P02, and the consumer
 
 test("an adapter that fails or skips the handler neither consumes nor blames the message", async () => {
   await hf.send("orders", "lamp");
-  const [[worker, log], results] = [loggingWorker(), [() => Promise.reject(new Error("no login"))]];
+  const [[worker, log], results] = [loggingWorker(hf), [() => Promise.reject(new Error("no login"))]];
   worker.handler("orders", { within: { shop: () => results.pop()?.() ?? Promise.resolve({ db: 0 }) } }, nothing);
   await assert.rejects(worker.run({ untilEmpty: true }), /returned without calling run/);
   assert.match(log.join(), /the adapter of shop has failed: no login/);
@@ -164,7 +164,7 @@ test("an adapter that fails or skips the handler neither consumes nor blames the
 
 test("no message follows while the outcome of within is unknown", nightly, async () => {
   await hf.sendMany("orders", ["lamp", "desk"]);
-  const [[worker, log], db, seen] = [loggingWorker(), await pool.connect(), [] as string[]];
+  const [[worker, log], db, seen] = [loggingWorker(hf), await pool.connect(), [] as string[]];
   const commitsLate = async (run: RunHandler) => {
     await db.query("begin");
     return run(db, (sql) => db.query(sql)).finally(() => (seen.length > 1 ? db.query("commit") : undefined));
@@ -201,7 +201,7 @@ test("a handler that hangs keeps neither its locks nor the client's close waitin
 test("a handler that blocks the event loop beyond its timeout gives its held message back", async () => {
   await hf.createQueue("exports", { maxActive: 1 });
   await hf.send("exports", "sales");
-  const [worker] = loggingWorker();
+  const [worker] = loggingWorker(hf);
   worker.handler("exports", { timeout: 500 }, (tx) => {
     worker.stop();
     while (servers.run("transaction", "show", tx.id ?? "", "--output", "json").includes('"active"')) {
@@ -215,7 +215,7 @@ test("a handler that blocks the event loop beyond its timeout gives its held mes
 test("an adapter that hangs after its handler neither fails the worker nor blocks the retry", async () => {
   await hf.createQueue("reports", { maxActive: 1 });
   await hf.send("reports", "sales");
-  const [worker] = loggingWorker();
+  const [worker] = loggingWorker(hf);
   let calls = 0;
   const shop = async (run: RunHandler) => {
     const db = await pool.connect();
@@ -231,7 +231,7 @@ test("an adapter that hangs after its handler neither fails the worker nor block
 
 test("an operator's rollback aborts the signal, and the handler's return commits nothing", async () => {
   await hf.send("orders", "lamp");
-  const [worker, log] = loggingWorker();
+  const [worker, log] = loggingWorker(hf);
   worker.handler("orders", { join: { shop: pool } }, async (tx, order, { shop }) => {
     await shop.query(INSERT, [order.text]);
     servers.run("transaction", "resolve", tx.id ?? "", "rollback");
@@ -245,7 +245,7 @@ test("an operator's rollback aborts the signal, and the handler's return commits
 
 test("a hook fails the message only before next", async () => {
   await hf.send("orders", "lamp");
-  const [worker, log] = loggingWorker();
+  const [worker, log] = loggingWorker(hf);
   const hooks: Hook[] = [nothing, () => assert.fail("no tenant"), (_, next) => next().then(next)];
   worker.around((messages, next) => hooks[messages[0]?.abandoned ?? 0]?.(messages, next));
   worker.handler("orders", (tx, order) => tx.send("shipments", order.text));
@@ -261,7 +261,7 @@ test("a handler that hangs with SQLite's write lock ends the run", nightly, asyn
   await hf.send("orders", "lamp");
   const file = (run: RunHandler) =>
     run(db.exec("begin immediate"), (sql) => db.exec(sql)).finally(() => db.exec("rollback"));
-  const [worker] = loggingWorker();
+  const [worker] = loggingWorker(hf);
   await assert.rejects(worker.handler("orders", { within: { file }, timeout: 500 }, hang).run(), /restart the process/);
   db.close();
   assert.equal((await hf.receive("orders"))?.text, "lamp");
@@ -269,7 +269,7 @@ test("a handler that hangs with SQLite's write lock ends the run", nightly, asyn
 
 test("a handler that hangs with its pool's last connection ends the run", nightly, async () => {
   await hf.sendMany("orders", ["lamp", "lamp"]);
-  const [[worker], db] = [loggingWorker(), await pool.connect()];
+  const [[worker], db] = [loggingWorker(hf), await pool.connect()];
   const free = [db];
   const shop = async (run: RunHandler) => {
     await (free.pop()?.query("begin") ?? hang());

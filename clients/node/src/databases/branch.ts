@@ -89,7 +89,7 @@ export abstract class Branch {
   readonly undoErrors: unknown[] = [];
   /** The error of a statement whose arguments the driver has refused by itself. */
   badValue: unknown;
-  errors: PostgresErrors | undefined;
+  readonly errors: PostgresErrors | undefined;
   /** Handfast has committed, prepared or rolled back there. */
   protected isEnded = false;
   #isJoined = false;

@@ -28,31 +28,11 @@ export interface PgClient extends Lendable {
 export class PostgresBranch extends Branch {
   override readonly database = "postgres";
   override readonly connection: object;
+  override readonly errors: PostgresErrors;
   readonly #loan: Loan;
   /** The driver's own `query`. */
   readonly #query: (...given: unknown[]) => unknown;
-  #isIdle = false;
   #isLent = true;
-  /** Whether the server's messages are answers to the application. */
-  #isWorking = false;
-  /** The tag of the latest statement of the running query, unless that has failed. */
-  #tag: string | undefined;
-  readonly #listeners = {
-    commandComplete: ({ text }: { text: string }): void => {
-      this.#tag = text;
-      this.isGone ||= this.#isWorking && text === "COMMIT";
-    },
-    errorMessage: (): void => {
-      this.#tag = undefined;
-    },
-    readyForQuery: ({ status }: { status: string }): void => {
-      this.#isIdle = status === "I";
-      if (this.#isWorking && this.#isIdle) {
-        this.#noteEndByProgram();
-      }
-      this.#tag = undefined;
-    },
-  };
 
   constructor(
     joining: Joining,
@@ -63,9 +43,6 @@ export class PostgresBranch extends Branch {
     this.#loan = new Loan(joining, client, isBorrowed);
     this.errors = PostgresErrors.of(client.connection);
     this.#query = client.query.bind(client);
-    for (const [event, listener] of Object.entries(this.#listeners)) {
-      client.connection.prependListener(event, listener);
-    }
     const query = (...given: unknown[]): unknown => this.#queryOfApplication(given);
     this.connection = overriding(client, Object.assign(this.refusing("connect", "end"), { query }));
     // Code that keeps a reference to this function may call it after the end.
@@ -85,7 +62,7 @@ export class PostgresBranch extends Branch {
   }
 
   protected override get isOutsideTransaction(): boolean {
-    return this.#isIdle;
+    return this.errors.isIdle;
   }
 
   protected override async check(): Promise<void> {
@@ -97,7 +74,7 @@ export class PostgresBranch extends Branch {
     if (!client.readyForQuery || client.getTransactionStatus?.() !== "I") {
       // The answer to an empty query has the status.
       await this.limited(this.#query("") as Promise<unknown>);
-      if (!this.#isIdle) {
+      if (!this.errors.isIdle) {
         throw this.foundInTransaction(this.isBorrowed);
       }
     }
@@ -107,8 +84,8 @@ export class PostgresBranch extends Branch {
     // An open cursor, or a statement that has outlasted pg's `query_timeout`, still occupies the connection.
     const isOccupied = this.client.readyForQuery === false;
     const query = this.#query({ text: statements.join("; "), query_timeout: 2 * COMMIT_WITHIN }) as Promise<unknown>;
-    this.#isWorking = false;
-    return afterwards(this.limited(query, isOccupied), () => { this.#isWorking = true; });
+    this.errors.onEnd = undefined;
+    return afterwards(this.limited(query, isOccupied), () => { this.errors.onEnd = this.#noteEnd.bind(this); });
   }
 
   protected override close(error?: Error): void {
@@ -117,17 +94,13 @@ export class PostgresBranch extends Branch {
   }
 
   protected override giveBack(): void {
-    for (const [event, listener] of Object.entries(this.#listeners)) {
-      this.client.connection.off(event, listener);
-    }
+    this.errors.onEnd = undefined;
     this.#isLent = false;
     this.#loan.end();
   }
 
-  /** Follows a query that has left the transaction, as a refused COMMIT does. pg is about to send the next one. */
-  #noteEndByProgram(): void {
-    // A statement that has followed a ROLLBACK has committed by itself.
-    this.isGone ||= this.#tag !== undefined && this.#tag !== "ROLLBACK";
+  #noteEnd(hasStored: boolean): void {
+    this.isGone ||= hasStored;
     if ((this.client._queryQueue ?? this.client.queryQueue)?.length) {
       this.close(this.endedByProgram());
       this.isEnded = true;

@@ -2,7 +2,6 @@
 //
 // Prisma runs the statements of one tick as a batch, and reports success for those that it has skipped behind a failed
 // one. A failure of Handfast's statement must not let the transaction commit without the application's.
-import type { EventEmitter } from "node:events";
 import { setImmediate } from "node:timers/promises";
 import { ignore } from "../concurrency.js";
 import { causesOf } from "./blame.js";
@@ -22,16 +21,6 @@ const PREVENT_COMMIT = [
 
 function isOfPrisma(resultOrError: unknown): boolean {
   return Object.prototype.toString.call(resultOrError).startsWith("[object Prisma");
-}
-
-interface KnexQuery {
-  client?: { transacting?: boolean; acquireConnection(): Promise<{ connection?: EventEmitter }> };
-}
-
-/** Returns the client of pg if `execute` has returned a query of a Knex transaction. Other ORMs hide theirs. */
-export function pgClientOf(result: unknown): Promise<{ connection?: EventEmitter }> | undefined {
-  const client = (result as KnexQuery | null | undefined)?.client;
-  return client?.transacting ? client.acquireConnection() : undefined;
 }
 
 /** Calls `execute` before it returns. Resolves to whether that has returned a promise of Prisma. */

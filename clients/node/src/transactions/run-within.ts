@@ -33,7 +33,7 @@ export async function runWithin<T, Handle>(
     // A rollback during the opening SQL may have found no marker row, and returned the messages.
     work.checkActive();
     const result = await part.watch.run(async () => {
-      const returned = await (pending ? pending.track(() => body(tx)) : body(tx));
+      const returned = await part.guard(() => (pending ? pending.track(() => body(tx)) : body(tx)));
       part.watch.needsCheck ||= (work.isBusy || work.fault !== undefined) && !part.needsClosing;
       // A probe follows this error, and could outlast the call.
       work.checkAwaited();
@@ -62,6 +62,10 @@ export async function runWithin<T, Handle>(
       await ((await pending.remain()) ? work.within.abort(error) : work.within.rollBack(error));
     }
     throw error;
+  } finally {
+    if (!earlier) {
+      work.within?.leave();
+    }
   }
 }
 

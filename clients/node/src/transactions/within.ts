@@ -2,13 +2,15 @@
 // supplies the SQL, which inserts the marker row before the work, and later reads what has become of that row.
 import { setImmediate } from "node:timers/promises";
 import { ignore } from "../concurrency.js";
+import { isSqliteIdle, observeDrivers, observers, observeStatements } from "../databases/drivers.js";
 import { answerOf, conditionOf, databaseOf, isFailedRelease, isReleased, type Database } from "../databases/facts.js";
 import { PostgresErrors } from "../databases/postgres-errors.js";
+import type { PgClient } from "../databases/postgres.js";
 import { EndedByProgram, JoinError, RolledBack, textOf } from "../errors.js";
 import { BlameKind, DatabaseErrorStep as Step, EnlistMarker, type Blame, type Enlisted } from "../generated/wire.js";
 import type { Anchor } from "./anchors.js";
 import { blame, causesOf, classify } from "./blame.js";
-import { pgClientOf, runStatement, type Execute } from "./execute.js";
+import { runStatement, type Execute } from "./execute.js";
 import { Watch } from "./watch.js";
 import type { Work } from "./work.js";
 
@@ -36,11 +38,6 @@ function showsEndByPrisma(error: unknown): boolean {
   return causesOf(error).some((cause) => (cause as { code?: unknown } | null)?.code === "P2028");
 }
 
-/** Keeps the next statement out of a batch of Prisma, also if the SQL function hides Prisma's promise. */
-function ownTick(): Promise<void> {
-  return setImmediate();
-}
-
 export class Within {
   /** From "preparing" on, the transaction is sealed. These stages go on if the program ends it meanwhile. */
   stage: "working" | "preparing" | "closing" | "returned" = "working";
@@ -65,6 +62,10 @@ export class Within {
   endedAfter: unknown;
   #enlisted: Enlisted | undefined;
   #aborting: Promise<void> | undefined;
+  /** The driver's connection on which the opening SQL has run, if that was seen. */
+  #connection: object | undefined;
+  /** What the body's further statements on that connection throw. */
+  #refusal: Error | undefined;
 
   /** `endsAhead`: the transaction ends with `within`, while the database's transaction is still open. */
   constructor(
@@ -97,12 +98,15 @@ export class Within {
     try {
       await this.anchor?.confirm();
       for (const sql of this.#enlisted?.script?.settings ?? []) {
-        await ownTick().then(() => this.execute(sql)).catch(ignore);
+        await this.run([sql]).catch(ignore);
       }
       const before = releases;
+      observeDrivers(this.database, this.name);
       for (const sql of statements) {
-        await ownTick();
-        await (sql.startsWith("RELEASE ") ? this.#release(sql, before) : this.#run([sql]));
+        const find = (connection: object | undefined, text: string): void => {
+          this.#connection ??= text.includes(sql) ? connection : undefined;
+        };
+        await (sql.startsWith("RELEASE ") ? this.#release(sql, before) : observers.run(find, () => this.run([sql])));
       }
     } catch (cause) {
       // The application may look for the driver's own error, in order to retry after a conflict.
@@ -116,19 +120,56 @@ export class Within {
     }
   }
 
+  /** Runs the body so that its statements can be refused, in all branches of its async context. */
+  guard<T>(body: () => T): T {
+    const { work, database } = this;
+    const own = this.#connection as PgClient | undefined;
+    this.errors = own && database === "postgres" ? PostgresErrors.of(own.connection) : undefined;
+    if (!own || this.endsAhead) {
+      return body();
+    }
+    if (database === "sqlite") {
+      observeStatements(own);
+    } else if (this.errors && work.worker) {
+      // The statements that pg has queued would commit by themselves.
+      this.errors.onEnd = (hasStored) => own.connection.stream.destroy(this.#noteEndByHandler(hasStored));
+    }
+    return observers.run((connection = own) => {
+      if (connection === own && this.#refusal) {
+        throw this.#refusal;
+      }
+      if (connection === own && work.worker && this.stage === "working" && isSqliteIdle(own)) {
+        throw this.#noteEndByHandler(false);
+      }
+    }, body);
+  }
+
+  #noteEndByHandler(hasStored: boolean): Error {
+    const problem = `the handler has ended the transaction at ${this.name}; return to commit, and throw to roll back`;
+    return (this.#refusal = hasStored ? this.#reject(undefined) : new EndedByProgram(problem, this.work.id));
+  }
+
+  /** Precedes the framework's commit or rollback. SQLite has no session to end, and an ORM may share its connection. */
+  leave(): void {
+    if (this.errors && this.work.worker) {
+      this.errors.onEnd = undefined;
+    } else if (this.database === "sqlite" && this.stage !== "returned") {
+      this.#refusal = new RolledBack(`within has failed, so its body can no longer use ${this.name}`, this.work.id);
+    }
+  }
+
   /** Returns what to throw for an error of the body. After a swallowed deadlock, statements commit alone (P129). */
   async errorFor(error: unknown): Promise<unknown> {
     // A script that rolls back has turned autocommit off.
     if (this.database !== "mysql" || this.#enlisted?.script?.rollBack.length || !causesOf(error).some(suggestsEnd)) {
       return error;
     }
-    return this.#run([OUTSIDE_ONLY]).then(() => this.#reject(error), () => error);
+    return this.run([OUTSIDE_ONLY]).then(() => this.#reject(error), () => error);
   }
 
   /** Follows a body that cannot commit. Throws if Prisma has ended its transaction, so that rows may be stored. */
   async probeAfterBody(failure: unknown): Promise<void> {
     try {
-      await ownTick();
       await this.probe();
       this.isConnected = true;
     } catch (cause) {
@@ -139,11 +180,6 @@ export class Within {
         throw this.watch.isOver && failure instanceof Error ? failure : error;
       }
     }
-  }
-
-  async runBetweenCalls(statements: string[]): Promise<void> {
-    await ownTick();
-    await this.#run(statements);
   }
 
   /** Follows a group's failure. If an earlier call has ended the ORM's transaction, later ones have committed alone. */
@@ -175,20 +211,20 @@ export class Within {
   async #runAbort(statements: string[]): Promise<void> {
     // No other statement can come between the parts of one text, but some drivers refuse such a text.
     for (const sql of new Set([statements.join("; "), ...statements])) {
-      await this.#run([sql]).catch(ignore);
+      await this.run([sql]).catch(ignore);
     }
   }
 
   /** Precedes the framework's rollback if no work is running, and restores the session's settings. */
   async rollBack(failure: unknown): Promise<void> {
-    if (this.#aborting) {
-      return this.#aborting;
+    if (this.#aborting ?? this.#refusal) {
+      return this.abort(failure);
     }
     const { undo = [], rollBack = [] } = this.#enlisted?.script ?? {};
     for (const sql of undo) {
-      await this.#run([sql]).catch((error: unknown) => this.undoErrors.push(...causesOf(error)));
+      await this.run([sql]).catch((error: unknown) => this.undoErrors.push(...causesOf(error)));
     }
-    await this.#run(rollBack).catch(() => this.abort(failure));
+    await this.run(rollBack).catch(() => this.abort(failure));
   }
 
   /** Like `close` after a failed prepare, whose blame stays unless this rejects. */
@@ -209,9 +245,9 @@ export class Within {
     if (!statements) {
       // The probe may wait on a connection that is in other use by now, and the program may end before it answers.
       this.#reject(undefined);
-      throw await this.#withoutMarker();
+      throw this.#refusal ? this.#reject(this.#refusal) : await this.#withoutMarker();
     }
-    await this.#run(this.anchor?.closing(statements) ?? statements).catch(async (cause: unknown) => {
+    await this.run(this.anchor?.closing(statements) ?? statements).catch(async (cause: unknown) => {
       // Unless it needs the closing SQL, the server has found the marker row open after the body.
       throw await (this.needsClosing ? this.#closingError(cause) : this.#failure(cause));
     });
@@ -219,7 +255,7 @@ export class Within {
 
   /** Follows the closing SQL, and lifts the guards of a worker's transaction. That may commit. */
   async commit(): Promise<void> {
-    await this.#run(this.#enlisted?.script?.commit ?? []).catch(async (cause: unknown) => {
+    await this.run(this.#enlisted?.script?.commit ?? []).catch(async (cause: unknown) => {
       throw await this.#failure(cause);
     });
   }
@@ -244,7 +280,7 @@ export class Within {
    */
   async #release(sql: string, releasesBefore: number): Promise<void> {
     try {
-      await this.#run([sql]);
+      await this.run([sql]);
       releases++;
     } catch (error) {
       if (releases === releasesBefore) {
@@ -305,22 +341,16 @@ export class Within {
 
   /** Runs the server's statement that shows whether the connection works. */
   probe(): Promise<void> {
-    return this.#run([this.#enlisted?.probe ?? ""]);
+    return this.run([this.#enlisted?.probe ?? ""]);
   }
 
-  async #run(statements: string[]): Promise<void> {
+  /** Each statement gets a tick, which keeps it out of a batch of Prisma also if the function hides its promise. */
+  async run(statements: string[]): Promise<void> {
     for (const sql of statements) {
-      const isPrisma = await runStatement((text) => this.#listen(this.execute(text)), sql);
+      await setImmediate();
+      const isPrisma = await runStatement(this.execute, sql);
       this.isPrisma ||= isPrisma;
     }
-  }
-
-  /** Listens to the errors of the connection behind a statement's result, where that can be reached. */
-  #listen(result: unknown): unknown {
-    if (this.database === "postgres" && !this.errors) {
-      void pgClientOf(result)?.then(({ connection }) => (this.errors = connection && PostgresErrors.of(connection)));
-    }
-    return result;
   }
 }
 

@@ -78,7 +78,7 @@ export class Group {
     }
     for (const part of calls === 1 ? work.databases.filter(({ database }) => database === "postgres") : []) {
       await (part instanceof Within
-        ? part.runBetweenCalls([LIMIT_LOCK_WAITS])
+        ? part.run([LIMIT_LOCK_WAITS])
         : (part.connection as PgClient).query(LIMIT_LOCK_WAITS));
       this.#hasLockTimeout = true;
     }
