@@ -6,6 +6,7 @@ import { DatabaseErrorStep as Step, type Resource, type Script } from "../genera
 import { classify } from "../transactions/blame.js";
 import type { Begun } from "../transactions/work.js";
 import type { Database } from "./facts.js";
+import type { Loan } from "./loan.js";
 import type { PostgresErrors } from "./postgres-errors.js";
 
 /** The time limit of a statement of the end. If a client does not report within 30 s, the coordinator fences it. */
@@ -90,6 +91,8 @@ export abstract class Branch {
   /** The error of a statement whose arguments the driver has refused by itself. */
   badValue: unknown;
   readonly errors: PostgresErrors | undefined;
+  /** SQLite has none. */
+  readonly loan: Loan | undefined;
   /** Handfast has committed, prepared or rolled back there. */
   protected isEnded = false;
   #isJoined = false;
@@ -109,9 +112,6 @@ export abstract class Branch {
   get isBusy(): boolean {
     return this.#statements.isBusy;
   }
-
-  /** The error that the driver has reported as an event. */
-  abstract get lostBy(): unknown;
 
   abstract get isClosedByProgram(): boolean;
 
@@ -141,7 +141,7 @@ export abstract class Branch {
 
   /** Ends the work with the marker row in place. A database that prepares does so here. */
   async finish(): Promise<void> {
-    if ((this.isGone ||= this.isOutsideTransaction)) {
+    if ((this.isGone ||= this.isOutsideTransaction || this.isClosedByProgram)) {
       throw this.endedByProgram();
     }
     // If only the answer to a prepare is lost, the coordinator finds the branch and rolls it back (P8).

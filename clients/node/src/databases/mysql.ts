@@ -29,7 +29,7 @@ export class MysqlBranch extends Branch {
   override readonly connection: object;
   /** After a deadlock, autocommit is still off, so no statement commits alone (P48). */
   protected override readonly isOutsideTransaction = false;
-  readonly #loan: Loan;
+  override readonly loan: Loan;
   /** The commands that the connection has queued, whoever has given them. */
   #commands = 0;
 
@@ -39,9 +39,9 @@ export class MysqlBranch extends Branch {
     private readonly isBorrowed: boolean,
   ) {
     super(joining);
-    this.#loan = new Loan(joining, client.connection, isBorrowed);
+    this.loan = new Loan(joining, client.connection, isBorrowed);
     const add = client.connection.addCommand.bind(client.connection);
-    this.#loan.replace("addCommand", { value: (command: unknown) => (this.#commands++, add(command)), writable: true });
+    this.loan.replace("addCommand", { value: (command: unknown) => (this.#commands++, add(command)), writable: true });
     const guarded = (statement: Statement): Statement =>
       overriding(statement, { execute: (...given: unknown[]) => this.statement(() => statement.execute(...given)) });
     this.connection = overriding(client, {
@@ -52,14 +52,10 @@ export class MysqlBranch extends Branch {
     });
   }
 
-  override get lostBy(): unknown {
-    return this.#loan.error;
-  }
-
   override get isClosedByProgram(): boolean {
     const { _closing, _fatalError, _protocolError } = this.client.connection;
     // The application cannot close a borrowed connection, but a pool that ends closes also those that it has lent.
-    return !this.isBorrowed && _closing === true && !_fatalError && !_protocolError && !this.#loan.isBroken;
+    return !this.isBorrowed && _closing === true && !_fatalError && !_protocolError && !this.loan.isBroken;
   }
 
   protected override async check(): Promise<void> {
@@ -85,13 +81,13 @@ export class MysqlBranch extends Branch {
 
   protected override close(): void {
     const { connection } = this.client;
-    this.#loan.isCut = true;
+    this.loan.isCut = true;
     // `destroy` alone takes the connection out of its pool, but leaves running statements unanswered.
     connection.stream.destroy(new Error("Handfast has closed the connection"));
     connection.destroy();
   }
 
   protected override giveBack(): void {
-    this.#loan.end();
+    this.loan.end();
   }
 }

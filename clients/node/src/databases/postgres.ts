@@ -29,7 +29,7 @@ export class PostgresBranch extends Branch {
   override readonly database = "postgres";
   override readonly connection: object;
   override readonly errors: PostgresErrors;
-  readonly #loan: Loan;
+  override readonly loan: Loan;
   /** The driver's own `query`. */
   readonly #query: (...given: unknown[]) => unknown;
   #isLent = true;
@@ -40,25 +40,21 @@ export class PostgresBranch extends Branch {
     private readonly isBorrowed: boolean,
   ) {
     super(joining);
-    this.#loan = new Loan(joining, client, isBorrowed);
+    this.loan = new Loan(joining, client, isBorrowed);
     this.errors = PostgresErrors.of(client.connection);
     this.#query = client.query.bind(client);
     const query = (...given: unknown[]): unknown => this.#queryOfApplication(given);
     this.connection = overriding(client, Object.assign(this.refusing("connect", "end"), { query }));
     // Code that keeps a reference to this function may call it after the end.
     const ownQuery = (...given: unknown[]): unknown => (this.#isLent ? query : this.#query)(...given);
-    this.#loan.replace("query", { value: ownQuery, writable: true });
+    this.loan.replace("query", { value: ownQuery, writable: true });
     if (client.release && !isBorrowed) {
-      this.#loan.interceptPoolCallback();
+      this.loan.interceptPoolCallback();
     }
   }
 
-  override get lostBy(): unknown {
-    return this.#loan.error;
-  }
-
   override get isClosedByProgram(): boolean {
-    return this.client._ending === true && !this.#loan.isBroken;
+    return this.client._ending === true && !this.loan.isBroken;
   }
 
   protected override get isOutsideTransaction(): boolean {
@@ -89,14 +85,14 @@ export class PostgresBranch extends Branch {
   }
 
   protected override close(error?: Error): void {
-    this.#loan.isCut = true;
+    this.loan.isCut = true;
     this.client.connection.stream.destroy(error);
   }
 
   protected override giveBack(): void {
     this.errors.onEnd = undefined;
     this.#isLent = false;
-    this.#loan.end();
+    this.loan.end();
   }
 
   #noteEnd(hasStored: boolean): void {

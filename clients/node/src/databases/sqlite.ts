@@ -27,7 +27,6 @@ const withdrawn = new WeakMap<SqliteDatabase, SqliteBranch>();
 export class SqliteBranch extends Branch {
   override readonly database = "sqlite";
   override readonly connection: object;
-  override readonly lostBy = undefined;
   /** The driver takes no statement while one of these is open. */
   readonly #iterators: Iterator<unknown>[] = [];
   #leave: () => void = ignore;

@@ -107,7 +107,7 @@ function conditionsIn(errors: unknown[], isOfDatabase: boolean, { queues, joins,
 export function reportOf(
   errors: unknown[], step: number, work: Work, isOfDatabase = work.within?.isConnected === false,
 ): DatabaseError[] {
-  const events = [...work.joins.branches.map(({ lostBy }) => lostBy), work.within?.errors?.idleTimeout];
+  const events = [...work.joins.branches.map(({ loan }) => loan?.error), work.within?.errors?.idleTimeout];
   const answers = [...errors, ...events].flatMap((error) => answerOf(error) ?? []);
   const facts = [...answers, ...conditionsIn(errors, isOfDatabase, work)];
   return facts.slice(0, FACTS_MAX).map((each) => onWire(each, step, work));

@@ -77,7 +77,6 @@ export class Ending {
   /** Prepares `within` with the last sends. Returns the closing SQL, or undefined if the marker row is absent. */
   async prepare(within: Within): Promise<string[] | undefined> {
     const { session, id: gtrid, queues, joins: { branches } } = this.work;
-    await this.#rejectIfClosed();
     await this.#finishBranches();
     const prepared = branches.map((branch) => branch.name);
     let reply: Reply;
@@ -129,7 +128,6 @@ export class Ending {
   /** Ends the part of a dependent (P106) with the first step of a commit. */
   async finish(): Promise<void> {
     const { session, id: gtrid, dependent, queues, joins: { branches } } = this.work;
-    await this.#rejectIfClosed();
     let isAsked = false;
     try {
       if (queues.unsent.drafts.length > 0) {
@@ -155,7 +153,7 @@ export class Ending {
    */
   async rollBack(told: () => Blame, cause?: unknown): Promise<void> {
     await this.#rollBackOrReject(cause);
-    await this.#tellRollback(told(), "", cause);
+    await this.#sendRollback(this.#forMessages(told()), "", cause);
     // The application gets `cause`, which must not make it repeat work that is done or can still commit.
     if (cause instanceof HandfastError && this.outcome.state === "committed") {
       throw new HandfastError(`the transaction has committed, despite this error: ${cause.message}`, { cause });
@@ -197,7 +195,6 @@ export class Ending {
     const last = branches.find((branch) => branch.isLast);
     // Another queue manager can only record the blame before it prepares, so a failure must be found first (P22).
     const isBeside = last && !last.hasEarlyMarker && branches.length === 1 && remotes.length === 0 && !isShared;
-    await this.#rejectIfClosed();
     if (!isBeside) {
       await this.#finishBranches();
     }
@@ -232,14 +229,9 @@ export class Ending {
       await branch.finish().catch((error: unknown) => this.#fail(branch, error));
     }
     for (const remote of this.work.joins.remotes) {
-      try {
-        await remote.end();
-      } catch (cause) {
-        const reason = `${remote.name} could not commit: ${(cause as Error).message}`;
-        await this.#rollBackDatabases();
-        await this.#tellRollback(blame(BlameKind.OUTAGE, reason), reason);
-        throw new RolledBack(`rolled back: ${reason}`, this.work.id, { cause, retryable: true });
-      }
+      await remote.end().catch(async (cause: unknown) => {
+        throw await this.#refused(cause, true, `${remote.name} could not commit: ${textOf(cause)}`, true);
+      });
     }
   }
 
@@ -343,12 +335,11 @@ export class Ending {
     return new Unknown(id, () => askOutcome(server, id), this.#isOpen ? STILL_OPEN : "");
   }
 
-  /** Rolls back after the server has refused the end, or was not reached. */
-  async #refused(cause: RequestError, retryable: boolean): Promise<RolledBack> {
+  /** Rolls back after a server has refused the end, or was not reached. */
+  async #refused(cause: unknown, retryable: boolean, reason = textOf(cause), isDown = isOutage(cause)): Promise<Error> {
     await this.#rollBackDatabases();
-    const kind = isOutage(cause) ? BlameKind.OUTAGE : BlameKind.UNKNOWN;
-    await this.#tellRollback(blame(kind, cause.message), cause.message);
-    return new RolledBack(`rolled back: ${cause.message}`, this.work.id, { cause, retryable });
+    await this.#sendRollback(this.#forMessages(blame(isDown ? BlameKind.OUTAGE : BlameKind.UNKNOWN, reason)), reason);
+    return new RolledBack(`rolled back: ${reason}`, this.work.id, { cause, retryable });
   }
 
   /** Rolls back after a database has failed to finish its work. */
@@ -357,14 +348,8 @@ export class Ending {
     const reason = `${branch.name} could not commit: ${textOf(cause)}`;
     const text = this.work.queues.hasCiphertext ? `${branch.name} could not commit: ${HIDDEN}` : reason;
     const causes = reportOf([cause], Step.CLOSE, this.work, true);
-    await this.#tellRollback(blame(BlameKind.UNKNOWN, text, causes), reason, cause);
+    await this.#sendRollback(this.#forMessages(blame(BlameKind.UNKNOWN, text, causes)), reason, cause);
     throw this.#rolledBack(reason, cause);
-  }
-
-  async #rejectIfClosed(): Promise<void> {
-    if (this.work.joins.branches.some((branch) => branch.isClosedByProgram)) {
-      await this.#rollBackOrReject(undefined);
-    }
   }
 
   /**
@@ -393,10 +378,6 @@ export class Ending {
     for (const remote of this.work.joins.remotes) {
       await remote.rollBack(told);
     }
-  }
-
-  #tellRollback(told: Blame, reason: string, cause?: unknown): Promise<void> {
-    return this.#sendRollback(this.#forMessages(told), reason, cause);
   }
 
   /** Adapts a blame to a group or a batch. Its causes stay, because they can show that rows are stored. */

@@ -85,7 +85,7 @@ async function prepare(work: Work, part: Within): Promise<{ closing?: string[]; 
       [failure, closing] = [error, await work.newEnding()?.checkMarker()];
     }
     if (!closing && work.hasEnded) {
-      await part.watch.judgeAfterEnd();
+      await part.watch.checkOnce();
     }
     return { closing, failure };
   } finally {

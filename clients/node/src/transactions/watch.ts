@@ -55,7 +55,7 @@ export class Watch {
     const failed = running.then(() => false, () => true);
     const last = (this.#finished = failed.then(async (hasFailed) => {
       if (this.isOver) {
-        await this.#checkOnce();
+        await this.checkOnce();
       } else if (hasFailed || this.work.fault) {
         await this.within.probeAfterBody(this.#failure);
       }
@@ -74,7 +74,7 @@ export class Watch {
         this.within.rejectOutlived(undefined);
         this.#reportAgain = report;
       } else {
-        await (this.body === "running" ? this.#checkOnce() : this.#checking);
+        await (this.body === "running" ? this.checkOnce() : this.#checking);
       }
     });
     if (await settles(finished, STATEMENTS_WITHIN)) {
@@ -84,16 +84,7 @@ export class Watch {
     return false;
   }
 
-  /** Sets the blame for an absent marker row if the program has ended the transaction during the prepare. */
-  async judgeAfterEnd(): Promise<void> {
-    if (this.within.isPrisma) {
-      await this.#probeAfterEnd();
-    } else if (await this.#mayHaveWrittenAlone()) {
-      this.within.rejectOutlived(undefined);
-    }
-  }
-
-  #checkOnce(): Promise<void> {
+  checkOnce(): Promise<void> {
     return (this.#checking ??= this.#check().then(async () => {
       await this.#reportAgain?.();
     }));
