@@ -1110,21 +1110,70 @@ test("a client's within is refused from a receive until the join, and not outsid
   await assertStored([], 2);
 });
 
-test("a worker's Knex transaction refuses a commit, is flushed, and leaves MariaDB's session as it was", async (t) => {
+test("a worker's Knex transaction fails at its own end or a veto, is flushed, and leaves no guard", async (t) => {
   const knex = createKnex({ client: "mysql2", connection: databases.mariadb, pool: { min: 0, max: 1 } });
   t.after(() => knex.destroy());
-  const session = () => knex.first<object>(knex.raw("connection_id(), @@autocommit, @@wait_timeout"));
-  const adapter = (run: RunHandler) =>
-    knex.transaction((db) => run(Object.assign(db, { flush: () => db.raw(INSERT) }), (sql) => db.raw(sql)));
+  const [session, calls] = [() => knex.first<object>(knex.raw("@@autocommit, @@wait_timeout")), [] as object[]];
+  // An ORM's hook can throw between the handler and the commit.
+  const adapter = (run: RunHandler) => knex.transaction(async (db) => {
+    const handled = await run(Object.assign(db, { flush: () => db.raw(INSERT) }), (sql) => db.raw(sql));
+    return calls.length === 3 ? assert.fail("a veto") : handled;
+  });
   const [before, [worker]] = [await session(), loggingWorker(hf)];
-  worker.handler(queue, { within: { mariadb: adapter } }, async (_, { abandoned }, { mariadb: db }) => {
+  worker.handler(queue, { within: { mariadb: adapter } }, async (_, order, { mariadb: db }) => {
     await db.raw(INSERT);
-    await [() => db.commit(), () => db.rollback()][abandoned]?.();
-    worker.stop();
+    const end = [() => db.commit(), () => db.rollback()][calls.push(order) - 1];
+    await Promise.resolve().then(end).catch(() => undefined);
+    if (calls.length === 4) {
+      worker.stop();
+    }
   });
   await worker.run();
-  assert.deepEqual(await session(), before);
+  assert.deepEqual([calls.length, await session()], [4, before]);
   await assertStored([], 2);
+});
+
+test("an adapter that drops the promise of run leaves no rejection unhandled", async () => {
+  const [worker, log] = loggingWorker(hf);
+  const synchronous = (run: RunHandler) => {
+    worker.stop();
+    return sqlite.transaction(() => run(sqlite, (sql) => sqlite.exec(sql)))();
+  };
+  await worker.handler(queue, { within: { sqlite: synchronous } }, () => undefined).run();
+  assert.match(log.join(), /cannot return a promise/);
+});
+
+test("a refused rollback of a joined connection fails the transaction, also if it is caught", async () => {
+  for (const rollBack of [(db: mysql.Connection) => db.rollback(), (db: mysql.Connection) => db.query("rollback")]) {
+    const quiet = withOrder(async (tx) => {
+      const db = await tx.join("mariadb", mariadb);
+      await assert.rejects(db.query(INSERT).then<unknown>(() => rollBack(db)));
+    });
+    await assert.rejects(quiet, { name: "RolledBack", message: /do not call rollback|XAER_RMFAIL/ });
+  }
+  await assertStored([[0, 2]], 0);
+});
+
+test("a dead letter names the cause behind an ORM's error and behind a swallowed one", async (t) => {
+  const run = await openInTurns(t, databases.postgres);
+  const wrap = (cause: unknown) => Promise.reject(new Error("Failed query", { cause }));
+  const slips: [RegExp, (tx: Transaction) => Promise<unknown>][] = [
+    [/use within/, async (tx) => {
+      const db = await tx.join("postgres", pool);
+      await db.query("commit").catch(() => db.query("rollback")).catch(wrap);
+    }],
+    [/booking_body_check.*savepoint/, async (tx) => {
+      const swallow = () => assert.rejects(run("insert into booking values ('bad')"));
+      await run("begin").then(() => tx.within("postgres", run, swallow)).finally(() => run("rollback"));
+    }],
+  ];
+  await hf.purgeQueue(queue).then(() => hf.setQueue(queue, { maxAbandoned: 1 }));
+  for (const [text, slip] of slips) {
+    const id = await hf.send(queue, "order");
+    await assert.rejects(withOrder(slip));
+    await assertStored([], 0);
+    assert.match((await hf.deadLetter(id)).deadLetter?.error ?? "", text);
+  }
 });
 
 test("a branch of a failed handler writes nothing to its SQLite connection, and may use another", async (t) => {
@@ -1206,7 +1255,7 @@ test("a refused value counts an attempt, also behind a wrapping error", async ()
   await assertStored([[1, 0]], 0);
 });
 
-test("what cannot join is named, and a joined connection refuses to end its transaction", async () => {
+test("what cannot join is named", async () => {
   for (const source of [mariadb.pool, pool, { connect: true }]) {
     const joined = withOrder((tx) => tx.join("mariadb", source));
     await assert.rejects(joined, { name: "JoinError", message: /mysql2\/promise/ });
@@ -1216,10 +1265,6 @@ test("what cannot join is named, and a joined connection refuses to end its tran
   const late = hf.transaction((tx) => tx.join("mariadb", mariadb), { timeout: 1_000 });
   await assert.rejects(late, { name: /^(?:JoinError|Refused)$/, retryable: true });
   exhausted.release();
-  await hf.transaction(async (tx) => {
-    const db = await tx.join("mariadb", mariadb);
-    assert.throws(() => db.commit(), /do not call commit/);
-  });
   await assertStored([[0, 3]], 0);
 });
 

@@ -228,25 +228,26 @@ function testWorker(db: Framework): void {
     await assertStored({ dead: ["lamp"] });
   });
 
-  test("a branch of Promise.all writes nothing after a failure, and only such a failure ends the session", async () => {
-    const [[worker], sessions] = [loggingWorker(hf), [] as unknown[]];
-    const open = "select pid from pg_stat_activity where state = 'idle in transaction'";
-    let late: Promise<unknown> | undefined;
-    worker.handler("orders", { within: { shop } }, async (tx, _, databases) => {
-      await databases.shop.insert("lamp");
-      const calls = sessions.push((await pool.query<{ pid: number }>(open)).rows[0]?.pid);
+  test("neither a branch of Promise.all nor a timer writes after a failure", async () => {
+    const [[worker], late] = [loggingWorker(hf), [] as Promise<unknown>[]];
+    let timer: NodeJS.Timeout | undefined;
+    worker.handler("orders", { within: { shop } }, async (tx, { attempts, abandoned }, { shop: open }) => {
+      await open.insert("lamp");
       await tx.send("shipments", "lamp");
-      if (calls === 1) {
+      if (abandoned === 0) {
+        timer = setInterval(() => late.push(Promise.allSettled([open.insert("timer")])), 20);
         throw BUG;
-      } else if (calls === 2) {
-        late = eventually(() => sessions.length > 2).then(() => databases.shop.insert("late"));
-        await Promise.all([late, databases.shop.insert("bad")]);
+      } else if (attempts === 0) {
+        const retried = eventually(async () => (await hf.queue("orders")).messages === 0);
+        const branch = retried.then(() => open.insert("branch"));
+        late.push(branch.catch(ignore));
+        await Promise.all([branch, open.insert("bad")]);
       }
-      await late?.catch(ignore);
+      await eventually(() => late.length > 3);
       worker.stop();
     });
-    await worker.run();
-    assert.deepEqual(sessions.map((pid) => pid === sessions[0]), [true, true, false]);
+    await worker.run().finally(() => { clearInterval(timer); });
+    await Promise.all(late);
     await assertStored(DONE);
   });
 

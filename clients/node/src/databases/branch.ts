@@ -5,7 +5,7 @@ import { EndedByProgram, HandfastError, JoinError, JoinMisuse, textOf, withAdvic
 import { DatabaseErrorStep as Step, type Resource, type Script } from "../generated/wire.js";
 import { classify } from "../transactions/blame.js";
 import type { Begun } from "../transactions/work.js";
-import type { Database } from "./facts.js";
+import { answerOf, type Database } from "./facts.js";
 import type { Loan } from "./loan.js";
 import type { PostgresErrors } from "./postgres-errors.js";
 
@@ -13,6 +13,8 @@ import type { PostgresErrors } from "./postgres-errors.js";
 export const COMMIT_WITHIN = 20_000;
 /** How long a rollback waits for the application's running statements, before it closes their connection. */
 export const STATEMENTS_WITHIN = 2_000;
+/** MySQL's error for a statement such as ROLLBACK. It leaves the work that the program has wanted to undo. */
+const REFUSED_BY_XA = "1399";
 const USE_WITHIN = "use within for a framework that ends transactions itself";
 const OCCUPIED = "its connection is still occupied; close each cursor and stream before the transaction ends";
 
@@ -281,15 +283,19 @@ export abstract class Branch {
     };
     return this.#statements.track(runIfActive, (error) => {
       this.joining.work.lastError = error;
+      if (answerOf(error)?.number === REFUSED_BY_XA) {
+        this.joining.work.fail("a statement", error);
+      }
       this.badValue = error instanceof TypeError ? error : this.badValue;
     });
   }
 
-  /** Returns replacements for the methods that would end the transaction. Releasing the connection has no effect. */
+  /** Replaces the methods that would end the transaction, which then cannot commit. A release has no effect. */
   protected refusing(...methods: string[]): Record<PropertyKey, unknown> {
     const refuse = (method: string) => (): never => {
       const remedy = `do not call ${method}(), or ${USE_WITHIN}`;
-      throw new HandfastError(`${this.name} has joined a transaction, which ends it; ${remedy}`);
+      const error = new HandfastError(`${this.name} has joined a transaction, which ends it; ${remedy}`);
+      throw this.joining.work.fail(`${method}()`, error);
     };
     const all: Record<PropertyKey, unknown> = { release: ignore };
     all[Symbol.dispose] = all[Symbol.asyncDispose] = ignore;

@@ -6,7 +6,8 @@ import { inspect } from "node:util";
 import { PATIENCE } from "../connection/session.js";
 import { answerOf, conditionOf, isBadValue, type Facts } from "../databases/facts.js";
 import { abortedBy } from "../databases/postgres-errors.js";
-import { BadEncryption, BadSignature, isOutage, isRefused, JoinError, RolledBack, textOf } from "../errors.js";
+import { BadEncryption, BadSignature, EndedByProgram, isOutage, isRefused, JoinError } from "../errors.js";
+import { RolledBack, textOf } from "../errors.js";
 import { BlameKind, DatabaseErrorCondition as Condition, DatabaseErrorStep as Step } from "../generated/wire.js";
 import { RefusalCode, type Blame, type DatabaseError, type TransactionOutcome } from "../generated/wire.js";
 import { cut, located, shortened } from "./location.js";
@@ -18,6 +19,7 @@ const CAUSES_MAX = 100;
 const [FACTS_MAX, FACT_BYTES_MAX] = [12, 1_000];
 /** The properties in which JavaScript, Sequelize, TypeORM, Objection, Prisma and ODBC keep a wrapped error. */
 const WRAPPED = "cause errors original driverError nativeError meta driverAdapterError odbcErrors".split(" ");
+export const AT_COPY = /this is a copy of the database that the Handfast server uses, in transaction \d+/;
 export const HIDDEN = "the text is hidden, because it may quote an encrypted message";
 export const TIMED_OUT = "it has timed out";
 export const NO_BLAME: Blame = { kind: BlameKind.NONE, error: "", causes: [], dropped: false };
@@ -57,10 +59,11 @@ export function blameFor(error: unknown, work: Work): Blame {
   if (verdict) {
     return blame(BlameKind.REJECT, verdict.message);
   }
-  if (wishesOf(work).some((reason) => causes.includes(reason))) {
+  if (wishesOf(work).some((wish) => causes.includes(wish))) {
     return NO_BLAME;
   }
-  const text = located(describe(causes.find(answerOf) ?? first, queues.hasCiphertext), causes);
+  const reason = causes.find(answerOf) ?? errors.find((each) => each instanceof EndedByProgram) ?? first;
+  const text = located(describe(reason, queues.hasCiphertext), causes);
   if (causes.some((cause) => refusals.includes(cause) || isOutage(cause))) {
     return blame(BlameKind.OUTAGE, text);
   }
@@ -127,7 +130,8 @@ function onWire(facts: Facts, step: number, { queues, databases, deadline, timeo
   // If the client hears all errors of a connection, it can tell them from those of another PostgreSQL.
   const source = fitting.find(({ errors }) => !sqlstate || !errors || errors.hasSeen(sqlstate, deadline - timeout));
   const [withheld, text] = [queues.hasCiphertext && (step === Step.WORK || step === Step.CLOSE), facts.message ?? ""];
-  const message = withheld ? (/handfast_[a-z_]+/.exec(text)?.[0] ?? "") : cut(text, FACT_BYTES_MAX);
+  const ours = AT_COPY.exec(text) ?? /handfast_[a-z_]+/.exec(text);
+  const message = withheld ? (ours?.[0] ?? "") : cut(text, FACT_BYTES_MAX);
   // The server has written the SQL of an ODBC resource in its dialect.
   const named = step !== Step.WORK && source?.database === "odbc" ? "" : database;
   const resource = source?.name ?? "";

@@ -4,7 +4,6 @@ import { EndedByProgram, HandfastError, RolledBack } from "../errors.js";
 import { BlameKind } from "../generated/wire.js";
 import type { Anchor } from "./anchors.js";
 import type { Execute } from "./execute.js";
-import { PendingPromises } from "./pending.js";
 import { Within } from "./within.js";
 import { HAS_ENDED, type Work } from "./work.js";
 
@@ -18,7 +17,6 @@ export async function runWithin<T, Handle>(
   endsAhead: boolean,
   anchor?: Anchor,
 ): Promise<T> {
-  using pending = work.worker && new PendingPromises();
   const earlier = work.within;
   try {
     if (work.within && !work.hasEnded) {
@@ -33,7 +31,7 @@ export async function runWithin<T, Handle>(
     // A rollback during the opening SQL may have found no marker row, and returned the messages.
     work.checkActive();
     const result = await part.watch.run(async () => {
-      const returned = await part.guard(() => (pending ? pending.track(() => body(tx)) : body(tx)));
+      const returned = await part.guard(() => body(tx));
       part.watch.needsCheck ||= (work.isBusy || work.fault !== undefined) && !part.needsClosing;
       // A probe follows this error, and could outlast the call.
       work.checkAwaited();
@@ -58,14 +56,8 @@ export async function runWithin<T, Handle>(
       await work.newEnding()?.rollBackAhead();
     }
     // A second call leaves the session to the first, whose body may be running.
-    if (pending && work.within && !earlier) {
-      await ((await pending.remain()) ? work.within.abort(error) : work.within.rollBack(error));
-    }
+    await (earlier ? undefined : work.within?.fail(error));
     throw error;
-  } finally {
-    if (!earlier) {
-      work.within?.leave();
-    }
   }
 }
 

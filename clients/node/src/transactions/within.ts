@@ -2,14 +2,14 @@
 // supplies the SQL, which inserts the marker row before the work, and later reads what has become of that row.
 import { setImmediate } from "node:timers/promises";
 import { ignore } from "../concurrency.js";
-import { isSqliteIdle, observeDrivers, observers, observeStatements } from "../databases/drivers.js";
+import { afterEnd, closeSocket, observeDrivers, observers, observeStatements } from "../databases/drivers.js";
+import type { Connection } from "../databases/drivers.js";
 import { answerOf, conditionOf, databaseOf, isFailedRelease, isReleased, type Database } from "../databases/facts.js";
 import { PostgresErrors } from "../databases/postgres-errors.js";
-import type { PgClient } from "../databases/postgres.js";
 import { EndedByProgram, JoinError, RolledBack, textOf } from "../errors.js";
 import { BlameKind, DatabaseErrorStep as Step, EnlistMarker, type Blame, type Enlisted } from "../generated/wire.js";
 import type { Anchor } from "./anchors.js";
-import { blame, causesOf, classify } from "./blame.js";
+import { AT_COPY, blame, causesOf, classify, firstErrorOf } from "./blame.js";
 import { runStatement, type Execute } from "./execute.js";
 import { Watch } from "./watch.js";
 import type { Work } from "./work.js";
@@ -19,7 +19,6 @@ let releases = 0;
 
 /** MariaDB and MySQL refuse this in a transaction, which stays intact. Outside of one it has no effect on a writer. */
 const OUTSIDE_ONLY = "SET TRANSACTION READ WRITE";
-const AT_COPY = /this is a copy of the database that the Handfast server uses, in transaction \d+/;
 const LET_ERRORS_LEAVE =
   "let errors of the database leave the body, and check that the function of within runs its SQL";
 const AWAIT_WITHIN =
@@ -63,7 +62,7 @@ export class Within {
   #enlisted: Enlisted | undefined;
   #aborting: Promise<void> | undefined;
   /** The driver's connection on which the opening SQL has run, if that was seen. */
-  #connection: object | undefined;
+  #connection: Connection | undefined;
   /** What the body's further statements on that connection throw. */
   #refusal: Error | undefined;
 
@@ -101,9 +100,9 @@ export class Within {
         await this.run([sql]).catch(ignore);
       }
       const before = releases;
-      observeDrivers(this.database, this.name);
+      observeDrivers(this.name, this.database === "sqlite");
       for (const sql of statements) {
-        const find = (connection: object | undefined, text: string): void => {
+        const find = (connection: Connection | undefined, text: string): void => {
           this.#connection ??= text.includes(sql) ? connection : undefined;
         };
         await (sql.startsWith("RELEASE ") ? this.#release(sql, before) : observers.run(find, () => this.run([sql])));
@@ -122,24 +121,21 @@ export class Within {
 
   /** Runs the body so that its statements can be refused, in all branches of its async context. */
   guard<T>(body: () => T): T {
-    const { work, database } = this;
-    const own = this.#connection as PgClient | undefined;
-    this.errors = own && database === "postgres" ? PostgresErrors.of(own.connection) : undefined;
+    const [own, { worker }] = [this.#connection, this.work];
+    this.errors = this.database === "postgres" && own?.connection ? PostgresErrors.of(own.connection) : undefined;
     if (!own || this.endsAhead) {
       return body();
     }
-    if (database === "sqlite") {
+    if (this.database === "sqlite") {
       observeStatements(own);
-    } else if (this.errors && work.worker) {
+    } else if (this.errors && worker) {
       // The statements that pg has queued would commit by themselves.
-      this.errors.onEnd = (hasStored) => own.connection.stream.destroy(this.#noteEndByHandler(hasStored));
+      this.errors.onEnd = (hasStored) => { closeSocket(own, this.#noteEndByHandler(hasStored)); };
     }
     return observers.run((connection = own) => {
-      if (connection === own && this.#refusal) {
-        throw this.#refusal;
-      }
-      if (connection === own && work.worker && this.stage === "working" && isSqliteIdle(own)) {
-        throw this.#noteEndByHandler(false);
+      const hasLeftSqlite = worker && this.stage === "working" && (own.inTransaction ?? own.isTransaction) === false;
+      if (connection === own && (this.#refusal ?? hasLeftSqlite)) {
+        throw this.#refusal ?? this.#noteEndByHandler(false);
       }
     }, body);
   }
@@ -147,15 +143,6 @@ export class Within {
   #noteEndByHandler(hasStored: boolean): Error {
     const problem = `the handler has ended the transaction at ${this.name}; return to commit, and throw to roll back`;
     return (this.#refusal = hasStored ? this.#reject(undefined) : new EndedByProgram(problem, this.work.id));
-  }
-
-  /** Precedes the framework's commit or rollback. SQLite has no session to end, and an ORM may share its connection. */
-  leave(): void {
-    if (this.errors && this.work.worker) {
-      this.errors.onEnd = undefined;
-    } else if (this.database === "sqlite" && this.stage !== "returned") {
-      this.#refusal = new RolledBack(`within has failed, so its body can no longer use ${this.name}`, this.work.id);
-    }
   }
 
   /** Returns what to throw for an error of the body. After a swallowed deadlock, statements commit alone (P129). */
@@ -200,10 +187,27 @@ export class Within {
     return Boolean(this.#enlisted?.script?.abort.length);
   }
 
-  /** Ends the session, which frees its locks, and keeps work that is still running from writing after the rollback. */
+  /**
+   * Precedes the framework's rollback. A timer or a branch of `Promise.all` may outlive the body, and most ORMs would
+   * pass its statements on. So a worker ends the session. SQLite has none, and refuses them instead.
+   */
+  async fail(failure: unknown): Promise<void> {
+    if (this.database === "sqlite") {
+      this.#refusal = new RolledBack(`within has failed, so its body can no longer use ${this.name}`, this.work.id);
+    } else if (this.work.worker) {
+      for (const sql of this.#aborting ? [] : (this.#enlisted?.script?.undo ?? [])) {
+        await this.run([sql]).catch((error: unknown) => this.undoErrors.push(...causesOf(error)));
+      }
+      await this.abort(failure);
+    }
+  }
+
+  /** Ends the session, which frees its locks. */
   async abort(failure: unknown): Promise<void> {
     if (this.canAbort) {
       this.endedAfter ??= failure;
+      // Without a listener, the driver's event would end the process.
+      this.#connection?.on?.("error", ignore);
       await (this.#aborting ??= this.#runAbort(this.#enlisted?.script?.abort ?? []));
     }
   }
@@ -213,18 +217,8 @@ export class Within {
     for (const sql of new Set([statements.join("; "), ...statements])) {
       await this.run([sql]).catch(ignore);
     }
-  }
-
-  /** Precedes the framework's rollback if no work is running, and restores the session's settings. */
-  async rollBack(failure: unknown): Promise<void> {
-    if (this.#aborting ?? this.#refusal) {
-      return this.abort(failure);
-    }
-    const { undo = [], rollBack = [] } = this.#enlisted?.script ?? {};
-    for (const sql of undo) {
-      await this.run([sql]).catch((error: unknown) => this.undoErrors.push(...causesOf(error)));
-    }
-    await this.run(rollBack).catch(() => this.abort(failure));
+    // An ORM that has ended its transaction runs none of these, and its pool would lend the session with the guards.
+    closeSocket(this.#connection);
   }
 
   /** Like `close` after a failed prepare, whose blame stays unless this rejects. */
@@ -253,9 +247,16 @@ export class Within {
     });
   }
 
-  /** Follows the closing SQL, and lifts the guards of a worker's transaction. That may commit. */
+  /** Lifts the guards of a worker's transaction. At MySQL that commits, so it follows the ORM's hooks if it can. */
   async commit(): Promise<void> {
-    await this.run(this.#enlisted?.script?.commit ?? []).catch(async (cause: unknown) => {
+    const statements = this.#enlisted?.script?.commit ?? [];
+    if (this.errors && this.work.worker) {
+      this.errors.onEnd = undefined;
+    } else if (this.#connection && this.database === "mysql" && statements.length > 0) {
+      afterEnd.set(this.#connection, statements);
+      return;
+    }
+    await this.run(statements).catch(async (cause: unknown) => {
       throw await this.#failure(cause);
     });
   }
@@ -296,10 +297,11 @@ export class Within {
   async #failure(cause: unknown): Promise<RolledBack> {
     const [atCopy, idleTimeout] = [errorAtCopy(cause), this.errors?.idleTimeout];
     const isOutage = !atCopy && (await classify(cause, Step.WORK, this.work))?.blame?.kind === BlameKind.OUTAGE;
-    this.blame = blame(isOutage ? BlameKind.OUTAGE : BlameKind.UNKNOWN, atCopy ?? this.#problem);
     const remedy = isOutage || atCopy || idleTimeout ? "" : "; to go on after an error, use a savepoint";
-    const text = `rolled back: ${this.#problem} (${textOf(idleTimeout ?? cause)})${remedy}`;
-    return new RolledBack(text, this.work.id, { cause, retryable: isOutage });
+    const text = `${this.#problem} (${textOf(idleTimeout ?? firstErrorOf(cause))})${remedy}`;
+    const told = atCopy ?? (this.work.queues.hasCiphertext ? this.#problem : text);
+    this.blame = blame(isOutage ? BlameKind.OUTAGE : BlameKind.UNKNOWN, told);
+    return new RolledBack(`rolled back: ${text}`, this.work.id, { cause, retryable: isOutage });
   }
 
   /** If the connection still runs statements, those after the loss of the marker row may have committed alone. */

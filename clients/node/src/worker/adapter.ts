@@ -1,9 +1,10 @@
 // Runs a handler in the transaction of an ORM, through the application's adapter.
+import { AsyncLocalStorage } from "node:async_hooks";
 import { asFunction } from "../arguments.js";
 import { ignore, within } from "../concurrency.js";
-import { overriding } from "../databases/branch.js";
 import { HandfastError, JoinError, textOf } from "../errors.js";
 import type { Execute } from "../transactions/execute.js";
+import type { Work } from "../transactions/work.js";
 
 /** The result of `RunHandler`. An adapter returns it, which tells TypeScript the type that handlers get. */
 export interface Handled<Db> {
@@ -24,24 +25,54 @@ export type Adapter<Db> = (run: RunHandler) => PromiseLike<Handled<Db>>;
 /** An adapter has not reached the handler, so no message is the cause. */
 export class NotBegun extends JoinError {}
 
-/** The methods that the transactions of some ORMs have. */
+/** What the transactions of some ORMs have. */
 interface OrmTransaction {
-  commit?: unknown;
+  commit?: (...given: unknown[]) => unknown;
+  rollback?: (...given: unknown[]) => unknown;
   flush?: () => unknown;
+  sequelize?: unknown;
+  finished?: unknown;
+}
+
+const handlers = new AsyncLocalStorage<{ orm: OrmTransaction; work: Work }>();
+const refusing = new WeakSet<OrmTransaction>();
+
+/** Runs a handler with the ORM's transaction. That is flushed afterwards, because lifting the guards may commit. */
+export async function guarded(work: Work, db: unknown, handle: () => Promise<void>): Promise<void> {
+  const orm = Object(db) as OrmTransaction;
+  if (typeof orm.commit === "function" && !refusing.has(orm)) {
+    refusing.add(orm);
+    refuseEnds(orm);
+  }
+  await handlers.run({ orm, work }, handle);
+  if (typeof orm.flush === "function") {
+    await orm.flush();
+  }
 }
 
 /**
- * Runs a handler with the ORM's transaction. That refuses `commit` and `rollback`, which would return its connection to
- * the pool with the guards still set. It is flushed afterwards, because lifting the guards may commit.
+ * A handler's `commit` or `rollback` would return the connection to its pool with the guards still set, so it fails the
+ * transaction instead. This changes the object itself, which a handler can also get from the ORM's async context.
  */
-export async function guarded(db: unknown, handle: (db: unknown) => Promise<void>): Promise<void> {
-  const orm = Object(db) as OrmTransaction;
-  const refuse = (): never => {
-    throw new HandfastError("the worker ends this transaction; return to commit, and throw to roll back");
-  };
-  await handle(typeof orm.commit === "function" ? overriding(orm, { commit: refuse, rollback: refuse }) : db);
-  if (typeof orm.flush === "function") {
-    await orm.flush();
+function refuseEnds(orm: OrmTransaction): void {
+  for (const name of ["commit", "rollback"] as const) {
+    const original = orm[name];
+    orm[name] = (...given) => {
+      const handler = handlers.getStore();
+      if (handler?.orm === orm) {
+        const error = new HandfastError("the worker ends this transaction; return to commit, and throw to roll back");
+        throw handler.work.fail(`${name}()`, error);
+      }
+      return original?.apply(orm, given);
+    };
+  }
+  if (orm.sequelize) {
+    // After a deadlock, Sequelize calls `rollback` and sets `finished`. It would then never release the connection.
+    let { finished } = orm;
+    Object.defineProperty(orm, "finished", {
+      get: () => finished,
+      set: (value: unknown) => { finished = handlers.getStore()?.orm === orm ? finished : value; },
+    });
   }
 }
 
@@ -55,7 +86,7 @@ export async function runAdapter(
   let failure: NotBegun | undefined;
   let noteBegun: (hasBegun: true) => void = ignore;
   const begun = new Promise<boolean>((resolve) => { noteBegun = resolve; });
-  const run: RunHandler = async (db, execute) => {
+  const runHandler: RunHandler = async (db, execute) => {
     if (failure) {
       throw failure;
     }
@@ -63,6 +94,12 @@ export async function runAdapter(
     noteBegun(true);
     await handle(db, execute);
     return { db };
+  };
+  const run: RunHandler = (db, execute) => {
+    const running = runHandler(db, execute);
+    // A synchronous transaction, such as Drizzle's on better-sqlite3, drops this promise and throws its own error.
+    running.catch(ignore);
+    return running;
   };
   const ended = (async () => adapter(run))();
   const first = Promise.race([begun, ended.then(() => false)]);

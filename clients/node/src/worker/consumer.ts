@@ -244,7 +244,7 @@ export class Consumer {
         work.joins.enlistAhead(orm.name);
       }
       return runAdapter(orm.name, orm.adapter, millisecondsUntil(work.waitsEnd), (db, execute) =>
-        tx.within(orm.name, execute, () => guarded(db, (given) => invoke({ [orm.name]: given }))),
+        tx.within(orm.name, execute, () => guarded(work, db, () => invoke({ [orm.name]: db }))),
       );
     }
     const databases: Record<string, object> = {};

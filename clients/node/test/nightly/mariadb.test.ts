@@ -3,6 +3,7 @@ import { after, test } from "node:test";
 import createKnex from "knex";
 import mysql from "mysql2/promise";
 import pg from "pg";
+import { Sequelize, type Transaction } from "sequelize";
 import { Worker, type RunHandler } from "../../src/index.js";
 import { TestServer } from "../../src/testing/index.js";
 import { eventually, startServers } from "../servers.js";
@@ -48,19 +49,21 @@ test("a handler joins a second database in two phases", async (t) => {
   assert.deepEqual(await knex("booking").pluck("body"), ["lamp"]);
 });
 
-test("a handler that hangs in within loses its connection, and stores nothing when it goes on", async () => {
+test("a deadlock under Sequelize neither leaks its connection nor leaves a guard on it", async (t) => {
+  const sequelize = new Sequelize(url, { logging: false, pool: { max: 1, acquire: 10_000 } });
+  t.after(() => sequelize.close());
   await using server = await startWithOrder();
-  const inKnex = (run: RunHandler) => knex.transaction((t) => run(t, (sql) => t.raw(sql)));
+  // The handler takes the ORM's own object, as it does with `Sequelize.useCLS`.
+  let transaction: Transaction | undefined;
+  const query = (sql: string) => sequelize.query(sql, { transaction });
+  const inSequelize = (run: RunHandler) => sequelize.transaction((own) => run((transaction = own), query));
   const worker = new Worker(server.client);
-  worker.handler("orders", { within: { shop: inKnex }, timeout: 3_000 }, async (_, order, { shop }) => {
-    await shop("booking").insert({ body: order.text });
-    if (!order.redelivered) {
-      const { id } = await shop.first<{ id: number }>(shop.raw("connection_id() as id"));
-      await eventually(async () => (await knex("information_schema.processlist").where({ id })).length === 0);
-      await shop("booking").insert({ body: "late" });
-    }
+  worker.handler("orders", { within: { shop: inSequelize } }, async () => {
     worker.stop();
+    await query("signal sqlstate '40001' set mysql_errno = 1213");
   });
   await worker.run();
-  assert.deepEqual([await knex("booking").pluck("body"), await server.client.peek("dead-letter")], [["lamp"], []]);
+  await sequelize.query("insert into booking values ('other')");
+  const counts = (await server.client.peek("orders")).map(({ attempts, abandoned }) => attempts + abandoned);
+  assert.deepEqual([await knex("booking").pluck("body"), counts], [["other"], [0]]);
 });
