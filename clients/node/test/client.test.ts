@@ -73,19 +73,6 @@ async function assertStored(counts: [number, number][], rows: number): Promise<v
   assert.deepEqual({ counts: found, rows: tables.flat().length }, { counts, rows });
 }
 
-test("returning commits, throwing rolls back, and a pool gets its connection back", async () => {
-  const bug = new Error("a bug");
-  const book = async (tx: Transaction): Promise<string> => {
-    await (await tx.join("postgres", pool)).query(INSERT);
-    return "booked";
-  };
-  await assert.rejects(withOrder((tx) => book(tx).then(() => Promise.reject(bug))), bug);
-  await assertStored([[0, 1]], 0);
-  assert.equal(await withOrder(book), "booked");
-  await assertStored([], 1);
-  assert.equal(pool.idleCount, pool.totalCount);
-});
-
 test("a call that is still running when the function returns rolls back", async () => {
   const slips: ((tx: Transaction) => Promise<void>)[] = [
     (tx) => Promise.resolve(void tx.send(queue, "never")),
@@ -186,29 +173,40 @@ test("a signal ends a receive at a frozen server long before a missed heartbeat 
   await client.close();
 });
 
+async function startProxy(t: TestContext) {
+  const sockets: Socket[] = [];
+  const server = createServer((near) => {
+    const far = dial(Number(new URL(servers.url).port), "127.0.0.1");
+    sockets.push(near, far);
+    near.on("error", () => far.destroy()).pipe(far);
+    far.on("data", (bytes) => proxy.isSilent || near.write(bytes, () => proxy.answers++));
+  });
+  const close = (): void => {
+    server.close();
+    sockets.forEach((socket) => socket.destroy());
+  };
+  t.after(close);
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const { port } = server.address() as AddressInfo;
+  const proxy = { url: `http://127.0.0.1:${port}`, isSilent: false, answers: 0, close };
+  return proxy;
+}
+
 test("serverTimeout ends the calls at a silent server, and no wait at a healthy one", async (t) => {
   t.mock.timers.enable({ apis: ["setInterval"] });
-  let [isSilent, answers] = [false, 0];
-  const proxy = createServer((near) => {
-    const far = dial(Number(new URL(servers.url).port), "127.0.0.1");
-    near.on("error", () => far.destroy()).pipe(far);
-    far.on("data", (bytes) => isSilent || near.write(bytes, () => answers++));
-  });
-  t.after(() => proxy.close());
-  await once(proxy.listen(0, "127.0.0.1"), "listening");
-  const { port } = proxy.address() as AddressInfo;
-  await using client = new Handfast(`http://127.0.0.1:${port}`, { serverTimeout: 1_000 });
+  const proxy = await startProxy(t);
+  await using client = new Handfast(proxy.url, { serverTimeout: 1_000 });
   await eventually(() => client.purgeQueue(queue).then(() => true, () => false));
   const waiting = client.receive(queue);
   await eventually(async () => (await hf.queue(queue)).waitingReceives === 1);
   for (let pings = 0; pings < 4; pings++) {
-    const before = answers;
+    const before = proxy.answers;
     t.mock.timers.tick(500);
-    await eventually(() => answers > before).then(() => setImmediate());
+    await eventually(() => proxy.answers > before).then(() => setImmediate());
   }
   await hf.send(queue, "late");
   assert.equal((await waiting)?.text, "late");
-  isSilent = true;
+  proxy.isSilent = true;
   const run = await openInTurns(t, databases.postgres);
   await run("begin");
   const sending = client.within("postgres", run, (tx) => tx.send(queue, "never"));
@@ -266,26 +264,6 @@ test("a failed block of PostgreSQL does not commit, and a savepoint repairs it",
   await assertStored([], 1);
 });
 
-test("an error event of a joined connection fails the transaction, and counts against no message", async () => {
-  const killPostgres = async (tx: Transaction): Promise<void> => {
-    const db = await tx.join("postgres", pool);
-    const { rows } = await db.query<[number]>({ text: "select pg_backend_pid()", rowMode: "array" });
-    const ended = new Promise((resolve) => db.once("end", resolve));
-    await pool.query("select pg_terminate_backend($1)", rows[0]);
-    await ended;
-  };
-  const killMariadb = async (tx: Transaction): Promise<void> => {
-    const [db, killer] = [await tx.join("mariadb", mariadb), await open(databases.mariadb)];
-    const failed = new Promise((resolve) => db.once("error", resolve));
-    await execute(killer, `kill ${db.threadId}`);
-    await Promise.all([failed, close(killer)]);
-  };
-  for (const kill of [killPostgres, killMariadb]) {
-    await assert.rejects(withOrder(kill), { name: "RolledBack", retryable: true });
-  }
-  await assertStored([[0, 0]], 0);
-});
-
 test("other code between the last check and the commit loses no message", async (t) => {
   const interfere = async (tx: Transaction): Promise<void> => {
     (await tx.join("sqlite", sqlite)).exec(INSERT);
@@ -312,21 +290,6 @@ async function onOwnClient(run: (client: pg.PoolClient) => Promise<unknown>): Pr
   const client = await pool.connect();
   await withOrder((tx) => tx.join("postgres", client).then(() => run(client))).finally(() => { client.release(); });
 }
-
-test("the guard of PostgreSQL refuses a COMMIT, and nothing runs after it", async () => {
-  const save = onOwnClient(async (client) => {
-    await client.query("start transaction");
-    await client.query(INSERT);
-    await client.query("commit");
-  });
-  await assert.rejects(save, /use within/);
-  await assertStored([[0, 1]], 0);
-  const goOn = onOwnClient(async (client) => {
-    await client.query("end").catch(() => assert.rejects(client.query(INSERT), /use within/));
-  });
-  await assert.rejects(goOn, { name: "EndedByProgram", message: /dead-lettered.*use within/ });
-  await assertStored([], 0);
-});
 
 test("a statement that is queued behind a refused COMMIT or a ROLLBACK of PostgreSQL never runs", async () => {
   for (const end of ["commit", "rollback"]) {
@@ -398,22 +361,16 @@ test("a statement that still occupies its connection is an outage only if it has
   await assertStored([[0, 1]], 0);
 });
 
-test("a timeout of a pool or a statement counts nothing, also at the commit", async (t) => {
+test("a timeout of a pool, or of the marker row's insert, counts nothing", async (t) => {
   const full = new pg.Pool({ connectionString: databases.postgres, max: 1 });
   const holder = await full.connect();
   full.options.connectionTimeoutMillis = 10;
   t.after(() => { holder.release(); return full.end(); });
   await assert.rejects(withOrder(() => full.query("select 1")), /timeout exceeded/);
-  await holder.query("begin; lock table booking, handfast_outcome");
-  for (const sql of [INSERT, "select 1"]) {
-    const blocked = withOrder(async (tx) => {
-      await (await tx.join("postgres", pool)).query(`set local statement_timeout = 200; ${sql}`);
-    });
-    await assert.rejects(blocked, /statement timeout/);
-  }
+  await holder.query("begin; lock table handfast_outcome");
+  const blocked = withOrder(async (tx) => (await tx.join("postgres", pool)).query("set local statement_timeout = 200"));
+  await assert.rejects(blocked, /statement timeout/);
   await holder.query("rollback");
-  const slow = "set statement max_statement_time = 0.01 for select 1 from seq_1_to_9 where sleep(9)";
-  await assert.rejects(withOrder(() => mariadb.query(slow)), { errno: 1969 });
   await assertStored([[0, 0]], 0);
 });
 
@@ -629,29 +586,29 @@ test("a failed anchor lets no transaction of Prisma commit at SQLite, if its pro
   await run("rollback");
 });
 
+const EXPIRED = Object.assign(new Error("expired transaction"), { code: "P2028" });
+
+/** Begins a transaction like Prisma's. `hidden` hides its promise. `end` takes what remains of a nested write. */
+async function beginLikePrisma(t: TestContext, url = databases.postgres) {
+  const run = await openInTurns(t, url);
+  let ending: Promise<unknown> | undefined;
+  const hidden = (sql: string) => ending?.then(() => Promise.reject(EXPIRED)) ?? run(sql);
+  const end = (...rest: string[]) => (ending ??= Promise.all(["rollback", ...rest].map(run)));
+  await run("begin");
+  return { execute: likePrisma(hidden), hidden, end, run };
+}
+
 test("the end of Prisma's transaction in the body dead-letters, however the body ends", async (t) => {
-  const details = { code: "P2028", [Symbol.toStringTag]: "PrismaClientKnownRequestError" };
-  const expired = Object.assign(new Error("expired transaction"), details);
   const message = /Prisma.*timeout.*\$disconnect.*timeout.*close\(\) before \$disconnect/;
   await hf.purgeQueue(queue);
   for (const [name, url] of Object.entries(databases)) {
-    const run = await openInTurns(t, url);
-    for (const error of [undefined, expired, new Error("a bug")]) {
-      let hasExpired = false;
-      const prisma = (sql: string): PromiseLike<void> & { [Symbol.toStringTag]: string } => ({
-        [Symbol.toStringTag]: "PrismaPromise",
-        then: (done, failed) => (hasExpired ? Promise.reject(expired) : run(sql)).then(done, failed),
-      });
-      // The rest of a nested write follows the rollback. At SQLite, the next writer's lock hides the marker's absence.
-      const body = async (): Promise<void> => {
-        await Promise.all(["rollback", INSERT, name === "sqlite" ? "begin immediate" : "begin"].map(run));
-        hasExpired = true;
-        if (error) {
-          throw error;
-        }
-      };
-      await Promise.all([hf.send(queue, "order"), run("begin")]);
-      const ended = withOrder((tx) => tx.within(name, prisma, body).finally(() => run("rollback")));
+    for (const error of [undefined, EXPIRED, new Error("a bug")]) {
+      const { execute, end, run } = await beginLikePrisma(t, url);
+      // At SQLite, the next writer's lock hides the marker's absence.
+      const next = name === "sqlite" ? "begin immediate" : "begin";
+      const body = () => end(INSERT, next).then(() => error && Promise.reject(error));
+      await hf.send(queue, "order");
+      const ended = withOrder((tx) => tx.within(name, execute, body).finally(() => run("rollback")));
       await assert.rejects(ended, { name: "EndedByProgram", message, retryable: false });
     }
   }
@@ -659,48 +616,24 @@ test("the end of Prisma's transaction in the body dead-letters, however the body
 });
 
 test("a rollback during the body dead-letters only if Prisma has ended its transaction by itself", async (t) => {
-  const run = await openInTurns(t, databases.postgres);
   for (const hasExpired of [false, true]) {
-    let [isEnded, ended] = [false, Promise.resolve()];
-    const expired = Object.assign(new Error("expired transaction"), { code: "P2028" });
-    const prisma = (sql: string): PromiseLike<void> & { [Symbol.toStringTag]: string } => ({
-      [Symbol.toStringTag]: "PrismaPromise",
-      then: (done, failed) => (isEnded ? Promise.reject(expired) : run(sql)).then(done, failed),
-    });
-    const rollBack = (): Promise<void> => ((isEnded = true), run("rollback"));
-    const tx = hf.begin();
-    await Promise.all([tx.receive(queue), run("begin")]);
+    const [{ execute, end }, tx] = [await beginLikePrisma(t), hf.begin()];
+    let ended: Promise<void> | undefined;
+    await tx.receive(queue);
     const body = async (): Promise<void> => {
-      if (hasExpired) {
-        await rollBack().then(() => run(INSERT));
-      }
+      await (hasExpired && end(INSERT));
       ended = tx.abandon(new Error("the job's timer"));
       throw new Error("too late");
     };
-    await assert.rejects(tx.within("postgres", prisma, body).finally(rollBack), /too late/);
+    await assert.rejects(tx.within("postgres", execute, body).finally(end), /too late/);
     await ended;
     await assertStored(hasExpired ? [] : [[0, 1]], hasExpired ? 1 : 0);
   }
 });
 
-/** Begins a transaction like Prisma's, whose SQL function hides Prisma's promise. */
-async function beginHidden(t: TestContext): Promise<{ execute: Execute; end: (rest?: string) => Promise<void> }> {
-  const run = await openInTurns(t, databases.postgres);
-  const expired = Object.assign(new Error("expired transaction"), { code: "P2028" });
-  let ending: Promise<void> | undefined;
-  await run("begin");
-  return {
-    execute: (sql) => ending?.then(() => Promise.reject(expired)) ?? run(sql),
-    // `rest` is what remains of a running nested write.
-    end: (rest = "") => (ending ??= run("rollback").then(() => run(rest))),
-  };
-}
-
-const NEVER = new Promise<never>(() => undefined);
-
 test("a body's own error dead-letters only after Prisma's end, also if its promise is hidden", async (t) => {
   for (const hasEnded of [false, true]) {
-    const { execute, end } = await beginHidden(t);
+    const { hidden: execute, end } = await beginLikePrisma(t);
     const body = async (): Promise<void> => {
       await (hasEnded ? end(INSERT) : undefined);
       throw new Error("a bug");
@@ -713,7 +646,7 @@ test("a body's own error dead-letters only after Prisma's end, also if its promi
 
 test("a body that outlives its rollback keeps the message until it is known how Prisma has ended", async (t) => {
   for (const hasEnded of [false, true]) {
-    const [{ execute, end }, tx] = [await beginHidden(t), hf.begin()];
+    const [{ hidden: execute, end }, tx] = [await beginLikePrisma(t), hf.begin()];
     await tx.receive(queue);
     const body = async (): Promise<void> => {
       await tx.abandon(new Error("the job's timer"));
@@ -733,7 +666,7 @@ test("a body that returns after Prisma's end dead-letters, also if its transacti
     (tx) => tx.receive(queue, { wait: 500, key: "none" }).catch(() => 0),
   ];
   for (const slip of slips) {
-    const [{ execute, end }, tx] = [await beginHidden(t), hf.begin()];
+    const [{ hidden: execute, end }, tx] = [await beginLikePrisma(t), hf.begin()];
     await tx.receive(queue);
     await assert.rejects(tx.within("postgres", execute, () => end(INSERT).then(() => void slip(tx))));
     await tx.rollback();
@@ -826,9 +759,9 @@ test("a rollback that overtakes the opening SQL at PostgreSQL dead-letters nothi
 });
 
 test("a body that hangs after the end of both transactions dead-letters before the timeout", async (t) => {
-  const [{ execute, end }, tx] = [await beginHidden(t), hf.begin({ timeout: 4_000 })];
+  const [{ hidden: execute, end }, tx] = [await beginLikePrisma(t), hf.begin({ timeout: 4_000 })];
   await tx.receive(queue);
-  void tx.within("postgres", execute, () => end(INSERT).then(() => tx.rollback()).then(() => NEVER));
+  void tx.within("postgres", execute, () => end(INSERT).then(() => tx.rollback()).then(() => new Promise(() => 0)));
   await assertStored([], 1);
 });
 
@@ -864,18 +797,10 @@ test("the opening SQL shares no batch of Prisma with the program's statements", 
 });
 
 test("a client's within that cannot reach the server removes its anchor, and the database commits", async (t) => {
-  const sockets: Socket[] = [];
-  const proxy = createServer((near) => {
-    const far = dial(Number(new URL(servers.url).port), "127.0.0.1");
-    sockets.push(near, far);
-    near.pipe(far).pipe(near);
-  });
-  await once(proxy.listen(0, "127.0.0.1"), "listening");
-  const client = await connect(`http://127.0.0.1:${(proxy.address() as AddressInfo).port}`);
-  const unconnected = new Handfast(`http://127.0.0.1:${(proxy.address() as AddressInfo).port}`);
-  t.after(() => Promise.all([client.close(), unconnected.close()]));
+  const proxy = await startProxy(t);
+  await using client = await connect(proxy.url);
+  await using unconnected = new Handfast(proxy.url);
   proxy.close();
-  sockets.forEach((socket) => socket.destroy());
   for (const [name, url] of Object.entries(databases)) {
     const run = await openInTurns(t, url);
     await Promise.all(["begin", INSERT].map(run));

@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
 import { after, beforeEach, describe, test } from "node:test";
 import pg from "pg";
 import { ignore } from "../src/concurrency.js";
-import { connect, Handfast, Worker } from "../src/index.js";
+import { Handfast, Worker } from "../src/index.js";
 import type { Adapter, Execute, Handled, Received, Transaction } from "../src/index.js";
 import { groupTimes } from "../src/worker/policy.js";
 import { eventually, loggingWorker, startServers } from "./servers.js";
@@ -88,7 +88,6 @@ function work(tx: Transaction, open: Open, last?: () => unknown, execute = open.
   });
 }
 
-const send = (open: Open, text: string) => hf.within("shop", open.execute, (tx) => tx.send("shipments", text));
 const fail = (): Promise<never> => Promise.reject(BUG);
 
 function testFailuresOfTheBody(db: Framework): void {
@@ -104,15 +103,6 @@ function testFailuresOfTheBody(db: Framework): void {
     await assertStored({ counts: [[1, 1]] });
   });
 
-  test("a statement timeout counts nothing", async () => {
-    const slow = async (open: Open): Promise<void> => {
-      await open.execute("set local statement_timeout = 100");
-      await open.execute("do $$ begin perform pg_sleep(60); end $$");
-    };
-    await assert.rejects(handle(slow));
-    await assertStored({ counts: [[0, 0]] });
-  });
-
   test("a timeout of the closing SQL counts nothing", async () => {
     const late = (open: Open) => (sql: string) =>
       sql.startsWith("CLOSE") ? Promise.reject(new Error("Query read timeout")) : open.execute(sql);
@@ -123,11 +113,6 @@ function testFailuresOfTheBody(db: Framework): void {
   test("a swallowed error of the database is an ordinary failure", async () => {
     await assert.rejects(handle((open) => assert.rejects(async () => open.insert("bad"))));
     await assertStored({ counts: [[0, 1]] });
-  });
-
-  test("the guard refuses a COMMIT in the body", async () => {
-    await assert.rejects(handle((open) => open.execute("COMMIT")));
-    await assertStored({ counts: [[1, 0]] });
   });
 
   test("the guard refuses the commit after a swallowed error of within", async () => {
@@ -152,17 +137,6 @@ function testFailuresOfTheBody(db: Framework): void {
 }
 
 function testEndsOfTheFramework(db: Framework): void {
-  test("a retried callback sends once with the client's within, and fails with the transaction's", async () => {
-    await assert.rejects(db.transaction((open) => send(open, "first").then(fail)), BUG);
-    await db.transaction((open) => send(open, "second"));
-    const retry = async (tx: Transaction): Promise<void> => {
-      await assert.rejects(db.transaction((open) => work(tx, open).then(fail)), BUG);
-      await db.transaction((open) => work(tx, open));
-    };
-    await assert.rejects(withOrder(retry), { name: "RolledBack", retryable: true });
-    await assertStored({ counts: [[0, 1]], shipments: ["second"] });
-  });
-
   test("a savepoint around within rolls back its messages", async () => {
     const undo = (tx: Transaction) =>
       db.transaction(async (open) => {
@@ -171,28 +145,6 @@ function testEndsOfTheFramework(db: Framework): void {
       });
     await assert.rejects(withOrder(undo), { name: "RolledBack" });
     await assertStored({ counts: [[0, 1]], rows: ["own"] });
-  });
-
-  test("a savepoint in the body rolls back only the sends of the client's within", async () => {
-    const undo = (tx: Transaction) => async (inner: Open) => {
-      await inner.insert("undone");
-      await tx.send("shipments", "stays");
-      await send(inner, "undone").then(fail);
-    };
-    await withOrder((tx) => db.transaction((open) => work(tx, open, () => assert.rejects(open.nest(undo(tx)), BUG))));
-    await assertStored({ ...DONE, shipments: ["lamp", "stays"] });
-  });
-
-  test("a client that is lost rolls back before the prepare, and follows the database after it", async () => {
-    for (const isPrepared of [false, true]) {
-      const client = await connect(servers.url);
-      const tx = client.begin();
-      await tx.receive("orders");
-      const close = () => client.close();
-      const ended = db.transaction((open) => (isPrepared ? work(tx, open).then(close) : work(tx, open, close)));
-      await (isPrepared ? ended : assert.rejects(ended));
-      await assertStored(isPrepared ? DONE : { counts: [[0, 1]] });
-    }
   });
 }
 

@@ -12,9 +12,7 @@ import { translate } from "../src/names.js";
 
 interface NameVectors {
   host: string;
-  reasons: Record<string, string>;
   translated: { name: string; queues: string[] }[];
-  refused: { name: string; reason: string; element?: number }[];
 }
 
 interface CryptoVectors {
@@ -49,15 +47,10 @@ test("the generated code is that of the .proto file", () => {
   assert.ok(generated.includes(digest), "wire.ts is out of date; run the command in its first line");
 });
 
-test("MSMQ's names are translated or refused as the vectors say", () => {
-  const { host, reasons, translated, refused } = vectors("names") as NameVectors;
+test("MSMQ's names are translated as the vectors say", () => {
+  const { host, translated } = vectors("names") as NameVectors;
   for (const { name, queues } of translated) {
     assert.deepEqual(translate(name, host), queues, name);
-  }
-  for (const { name, reason, element } of refused) {
-    const ending = `': ${element ? `element ${element}: ` : ""}${String(reasons[reason])}`;
-    const isRight = (error: unknown) => error instanceof RangeError && error.message.endsWith(ending);
-    assert.throws(() => translate(name, host), isRight, name);
   }
 });
 

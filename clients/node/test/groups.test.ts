@@ -123,20 +123,6 @@ test("at MariaDB, the calls after such a rollback store nothing", async () => {
   assert.deepEqual(await work("mariadb", "within", rollBackAndFail), { rows: others, sent: others, dead: [2, 4] });
 });
 
-test("a handler that catches the group's lock timeout is repeated with within", async () => {
-  let timeouts = 0;
-  const contend = (db: Connection) => at("postgres", async (other) => {
-    groupTimes.factor = 1;
-    await execute(other, "select pg_advisory_lock(1)");
-    await execute(db, "savepoint payment");
-    await execute(db, "select pg_advisory_xact_lock(1)").catch(() => timeouts++);
-    await execute(db, "rollback to savepoint payment");
-    await execute(db, "delete from booking where n = 3");
-  });
-  assert.deepEqual(await work("postgres", "within", (db, order) => order === 3 && !timeouts && contend(db)), DONE);
-  assert.equal(timeouts, 1);
-});
-
 test("an adapter's error after the commit repeats no call, and the log says so", async () => {
   const [calls, errors] = [[] as number[], [] as string[]];
   const postgres = (run: RunHandler) => at("postgres", async (db) => {

@@ -120,10 +120,9 @@ describe("a running test server", () => {
         await server.drain(worker);
         await server.close();
       });`;
-    const flags = "require_module" in process.features ? ["--no-experimental-require-module"] : [];
     const env = { HANDFAST_SERVER: own.url, HANDFAST_TEST_SERVER: server.url };
     const cwd = new URL("../..", import.meta.url);
-    execFileSync(process.execPath, [...flags, "--input-type=commonjs", "--eval", program], { cwd, env });
+    execFileSync(process.execPath, ["--no-require-module", "--input-type=commonjs", "--eval", program], { cwd, env });
     assert.deepEqual((await hf.peek("shipments")).map(({ text }) => text), ["desk"]);
   });
 });
