@@ -387,22 +387,10 @@ test("within counts nothing for a connection that is lost in its body, and advis
   await assertStored([[0, 0]], 0);
 });
 
-test("within names a missing privilege, and can overlap with another on its connection to MariaDB", async (t) => {
-  const [client, db] = [await pool.connect(), await mariadb.getConnection()];
-  t.after(() => { client.release(); db.release(); });
-  await client.query("begin; set local role pg_monitor");
-  await assert.rejects(hf.within("postgres", (sql) => client.query(sql), () => 0), /; grant/);
-  await client.query("rollback");
-  await db.query("begin");
-  // Both savepoints are set before either is released.
-  let [sets, go] = [0, (): void => undefined];
-  const both = new Promise<void>((resolve) => { go = resolve; });
-  const meet = () => { if (++sets === 2) { go(); } return both; };
-  const run = (sql: string) => db.query(sql).then(sql.startsWith("SAVEPOINT") ? meet : undefined);
-  const two = [hf.begin(), hf.begin()];
-  assert.deepEqual(await Promise.all(two.map((tx) => tx.within("mariadb", run, () => 0))), [0, 0]);
-  await db.query("rollback");
-  await Promise.all(two.map((tx) => tx.rollback()));
+test("within names a missing privilege", async (t) => {
+  const run = await openInTurns(t, databases.postgres);
+  await run("begin; set local role pg_monitor");
+  await assert.rejects(hf.within("postgres", run, () => 0), /; grant/);
 });
 
 /** Opens a connection whose statements run in the order of their calls. */

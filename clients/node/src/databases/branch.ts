@@ -20,6 +20,7 @@ const OCCUPIED = "its connection is still occupied; close each cursor and stream
 
 /** A transaction that joins a database. */
 export class Joining {
+  readonly name: string;
   /** The join gives up waiting for the database at this time of `now`. */
   readonly waitsEnd: number;
 
@@ -30,11 +31,7 @@ export class Joining {
     /** The isolation level that the application has asked for, as SQL. */
     readonly isolation: string | undefined,
   ) {
-    this.waitsEnd = work.waitsEnd;
-  }
-
-  get name(): string {
-    return this.resource.name;
+    [this.name, this.waitsEnd] = [resource.name, work.waitsEnd];
   }
 
   /** Replaces the placeholders in statements of the script. */
@@ -232,7 +229,9 @@ export abstract class Branch {
   protected abstract close(): void;
 
   /** Returns the connection to its pool or to the application, unless that is done. */
-  protected abstract giveBack(): void;
+  protected giveBack(): void {
+    this.loan?.end();
+  }
 
   /** A plain rollback would not do: a statement that bypasses `connection` would then commit by itself. */
   protected withdraw(): void {
@@ -241,7 +240,10 @@ export abstract class Branch {
   }
 
   /** Whether the driver knows that the database's transaction has ended, so that a statement would commit alone. */
-  protected abstract get isOutsideTransaction(): boolean;
+  protected get isOutsideTransaction(): boolean {
+    // After a deadlock at MySQL, autocommit is still off (P48).
+    return this.errors?.isIdle ?? false;
+  }
 
   /** The time limit of Handfast's next statements. */
   protected get patience(): number {

@@ -27,8 +27,6 @@ export interface MysqlConnection {
 export class MysqlBranch extends Branch {
   override readonly database = "mysql";
   override readonly connection: object;
-  /** After a deadlock, autocommit is still off, so no statement commits alone (P48). */
-  protected override readonly isOutsideTransaction = false;
   override readonly loan: Loan;
   /** The commands that the connection has queued, whoever has given them. */
   #commands = 0;
@@ -85,9 +83,5 @@ export class MysqlBranch extends Branch {
     // `destroy` alone takes the connection out of its pool, but leaves running statements unanswered.
     connection.stream.destroy(new Error("Handfast has closed the connection"));
     connection.destroy();
-  }
-
-  protected override giveBack(): void {
-    this.loan.end();
   }
 }

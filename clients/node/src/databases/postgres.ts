@@ -57,10 +57,6 @@ export class PostgresBranch extends Branch {
     return this.client._ending === true && !this.loan.isBroken;
   }
 
-  protected override get isOutsideTransaction(): boolean {
-    return this.errors.isIdle;
-  }
-
   protected override async check(): Promise<void> {
     const { client, joining } = this;
     if (client._ending || client._connected === false) {

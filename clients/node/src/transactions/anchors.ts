@@ -98,12 +98,7 @@ export class Anchor {
       const problem = `the client did not know the ODBC resource ${this.name} yet, so nothing was sent`;
       throw new JoinError(`${problem}; ${RETRY}`, { retryable: true });
     }
-    await this.#setting.catch((error: unknown) => {
-      if (this.#listed || this.#database) {
-        throw error;
-      }
-      return this.#run(this.anchors.find(this.name)?.set ?? "");
-    });
+    await this.#setting;
   }
 
   /** The server's closing SQL needs PL/pgSQL, which a PostgreSQL that is not listed may lack. */

@@ -14,9 +14,6 @@ import { runStatement, type Execute } from "./execute.js";
 import { Watch } from "./watch.js";
 import type { Work } from "./work.js";
 
-/** Counts the savepoints that the opening SQL has released at MariaDB and MySQL, on any connection. */
-let releases = 0;
-
 /** MariaDB and MySQL refuse this in a transaction, which stays intact. Outside of one it has no effect on a writer. */
 const OUTSIDE_ONLY = "SET TRANSACTION READ WRITE";
 const LET_ERRORS_LEAVE =
@@ -99,13 +96,12 @@ export class Within {
       for (const sql of this.#enlisted?.script?.settings ?? []) {
         await this.run([sql]).catch(ignore);
       }
-      const before = releases;
       observeDrivers(this.name, this.database === "sqlite");
       for (const sql of statements) {
         const find = (connection: Connection | undefined, text: string): void => {
           this.#connection ??= text.includes(sql) ? connection : undefined;
         };
-        await (sql.startsWith("RELEASE ") ? this.#release(sql, before) : observers.run(find, () => this.run([sql])));
+        await observers.run(find, () => this.run([sql]));
       }
     } catch (cause) {
       // The application may look for the driver's own error, in order to retry after a conflict.
@@ -273,21 +269,6 @@ export class Within {
     }
     // The probe would fail at a database that aborts its transaction at an error.
     return verdict?.endedByProgram ? this.#reject(cause) : this.#withoutMarker(cause);
-  }
-
-  /**
-   * The release fails outside of a transaction. But an ORM runs its hooks concurrently, and another `within` may have
-   * released the savepoint of the same name. If that is not the cause, the prepare finds the marker row stored.
-   */
-  async #release(sql: string, releasesBefore: number): Promise<void> {
-    try {
-      await this.run([sql]);
-      releases++;
-    } catch (error) {
-      if (releases === releasesBefore) {
-        throw error;
-      }
-    }
   }
 
   get #problem(): string {
