@@ -240,6 +240,11 @@ def repeats_no_row(job: Job) -> None:
     """After a handler's own rollback, later rows may have committed by themselves (P129)."""
     _begin(job)
     job.call(A).end("sql rollback", "return")
+    eventually(lambda: job.is_called(A) or job.is_called(B))
+    if job.is_called(A):
+        # The worker has seen the rollback, and repeats the group.
+        assert (job.rows(), job.sent.texts()) == ([], [])
+        return
     call = job.call(B)
     # A driver that refuses the row has ended the call, and the group may be repeated.
     if has_written := call.ask(f"sql insert into booking values ('{call.body}')") == "ok":
