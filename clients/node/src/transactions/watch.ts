@@ -69,6 +69,10 @@ export class Watch {
 
   /** Returns false, and calls `report` later, if the body does not finish soon. The body may be awaiting this call. */
   async allowsRollback(report: () => Promise<unknown>): Promise<boolean> {
+    // postgres.js gives its transaction up when the worker ends the session, after which the body cannot write.
+    if (this.within.endedAfter) {
+      return true;
+    }
     const finished = settles(this.#finished, this.#waitsEnd - now()).then(async () => {
       if (!this.within.isPrisma && (this.body === "running" || this.#isAskingServer)) {
         this.within.rejectOutlived(undefined);
