@@ -241,25 +241,6 @@ def test_concurrent_first_calls_all_send_at_mariadb_also_beside_a_blocked_connec
     assert sorted(hf.receive(queue, wait=30).text for _ in bodies) == bodies
 
 
-def test_a_first_call_works_with_a_function_that_cannot_set_a_savepoint_at_mysql(
-    server: Handfast, hf: handfast.Handfast, queue: str, databases: Databases
-) -> None:
-    def prepared(sql: str) -> None:
-        if "SAVEPOINT" in sql:
-            raise OSError(1295, "This command is not supported in the prepared statement protocol yet")
-        db.cursor().execute(sql)
-
-    async def main() -> None:
-        async with handfast.AsyncHandfast(server.url) as client, client.within(shop.name, prepared) as tx:
-            await tx.send(queue, "sent")
-        db.commit()
-
-    shop = databases("mariadb")
-    with contextlib.closing(shop.connect()) as db:
-        asyncio.run(main())
-    assert hf.receive(queue, wait=30).text == "sent"
-
-
 def test_an_overtaken_call_keeps_no_write_lock_with_aiosqlite(
     server: Handfast, queue: str, databases: Databases
 ) -> None:

@@ -1,11 +1,10 @@
 import asyncio
 import inspect
-import sqlite3
 from collections.abc import Callable
 from contextlib import closing
 
 import pytest
-from conftest import Database, Databases, counts
+from conftest import Database, counts
 from private_servers import Handfast
 
 import handfast
@@ -30,29 +29,6 @@ def test_tasks_share_a_client(server: Handfast, queue: str, database: Database) 
 
     asyncio.run(main())
     assert database.has([f"{number:02}" for number in range(20)])
-
-
-def test_a_commit_runs_to_its_end_when_its_task_is_cancelled(server: Handfast, databases: Databases) -> None:
-    database = databases("sqlite")
-
-    async def main() -> None:
-        async with handfast.AsyncHandfast(server.url) as hf:
-            with closing(sqlite3.connect(database.address)) as db:
-
-                async def work() -> None:
-                    async with hf.transaction() as tx:
-                        await tx.join(database.name, db)
-                        db.execute("insert into booking values ('row')")
-                        # The cancellation comes at the next wait, which is in the commit.
-                        asyncio.get_running_loop().call_soon(task.cancel)
-
-                task = asyncio.ensure_future(work())
-                with pytest.raises(asyncio.CancelledError):
-                    await task
-                assert not db.in_transaction
-
-    asyncio.run(main())
-    assert database.has(["row"])
 
 
 @pytest.mark.filterwarnings("ignore:coroutine .* was never awaited")

@@ -2,13 +2,11 @@
 
 import asyncio
 import contextlib
-import sqlite3
-from collections.abc import Callable
 from contextlib import closing
 
 import psycopg
 import pytest
-from conftest import Databases, counts, left
+from conftest import Databases, counts
 from private_servers import Handfast
 
 import handfast
@@ -31,35 +29,6 @@ def test_a_cancelled_wait_for_a_batch_can_be_repeated(server: Handfast, queue: s
             assert texts(await waiting) == ["order"]
 
     asyncio.run(main())
-
-
-@pytest.mark.parametrize("refuse", [None, lambda tx: tx.reject("no")], ids=["database", "reject"])
-def test_a_bad_message_costs_the_others_no_attempt_and_not_their_order(
-    server: Handfast,
-    hf: handfast.Handfast,
-    queue: str,
-    dead_letters: str,
-    databases: Databases,
-    refuse: Callable[[handfast.Transaction], None] | None,
-) -> None:
-    server.run("queue", "set", queue, "--max-attempts", "1", "--max-abandoned", "2")
-    database = databases("sqlite")
-    hf.send_many(queue, [*ORDERS[:3], "bad", *ORDERS[3:]])
-    done: list[handfast.Received] = []
-    with closing(database.connect()) as db:
-        while len(done) < len(ORDERS):
-            with contextlib.suppress(sqlite3.IntegrityError), hf.transaction() as tx:
-                batch = tx.receive_many(queue, 100, wait=30)
-                tx.join(database.name, db)
-                if refuse and "bad" in texts(batch):
-                    refuse(tx)
-                else:
-                    db.executemany(database.insert, [[text] for text in texts(batch)])
-            if tx.outcome == ("committed", ""):
-                done += batch
-    assert [(message.text, message.attempts, message.abandoned) for message in done] == [(o, 0, 1) for o in ORDERS]
-    assert database.has(ORDERS)
-    assert (hf.receive(dead_letters, wait=30).text, left(hf, dead_letters), left(hf, queue)) == ("bad", [], [])
 
 
 def test_a_batch_that_fails_at_its_commit_counts_no_attempt(

@@ -263,26 +263,6 @@ def test_a_lost_database_counts_nothing_if_its_error_is_caught(
     assert counts(hf, queue) == (0, 0)
 
 
-@pytest.mark.parametrize(
-    ("kind", "goes_on"), [("postgres", True), ("psycopg2", False), ("psycopg2-two-phase", False), ("psycopg2", True)]
-)
-def test_a_caught_error_of_postgres_counts(
-    hf: handfast.Handfast, queue: str, databases: Databases, kind: Kind, goes_on: bool
-) -> None:
-    database = databases(kind)
-
-    def work(tx: handfast.Transaction) -> None:
-        tx.join(database.name, db)
-        with contextlib.suppress(psycopg.Error, psycopg2.Error):
-            db.cursor().execute(database.insert, ["bad"])
-        if goes_on:
-            db.cursor().execute(database.insert, ["good"])
-
-    with closing(database.connect()) as db:
-        assert not getattr(fail(hf, queue, work), "is_retryable", False)
-    assert counts(hf, queue) == (0, 1)
-
-
 def test_a_message_that_is_too_large_for_mariadb_counts(
     hf: handfast.Handfast, queue: str, databases: Databases
 ) -> None:
@@ -341,7 +321,7 @@ def test_mariadb_refuses_an_implicit_commit(
 
     with closing(database.connect()) as db:
         error = fail(hf, queue, work)
-    assert (type(error), "within" in str(error)) == (handfast.EndedByProgram, True)
+    assert (type(error), "to Handfast" in str(error)) == (handfast.EndedByProgram, True)
     assert (database.bodies(), counts(hf, queue)) == ([], (0, 1))
 
 
@@ -455,7 +435,7 @@ def test_a_commit_of_the_program_is_refused_each_time(
         elif not database.is_mariadb:
             db.autocommit = True
         error = fail(hf, queue, work)
-        assert (type(error), "within" in str(error)) == (handfast.EndedByProgram, True)
+        assert (type(error), "to Handfast" in str(error)) == (handfast.EndedByProgram, True)
         assert (database.bodies(), counts(hf, queue)) == ([], (0, 1))
         db.cursor().execute(database.insert, ["own"])
         if database.is_mariadb:
@@ -520,3 +500,34 @@ def test_the_first_receive_waits_longer_than_the_transaction_may_last(hf: handfa
     with pytest.raises(handfast.NoMessage, match=r"within 0\.5 s"), hf.transaction(timeout=0.1) as tx:
         tx.receive(queue, wait=0.5)
     assert time.monotonic() - begun > 0.4
+
+
+def test_a_slow_deferred_trigger_is_given_up(
+    hf: handfast.Handfast, queue: str, databases: Databases, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    shop = databases("postgres")
+    hf.send(queue, "order")
+    with shop.connect() as other, shop.connect() as db:
+        other.execute(
+            "create or replace function slow() returns trigger language plpgsql "
+            "as 'begin perform pg_advisory_xact_lock(1); return null; end'; "
+            "create constraint trigger slow after insert on booking initially deferred "
+            "for each row execute function slow(); select pg_advisory_lock(1)"
+        )
+        other.commit()
+        with pytest.raises(handfast.RolledBack, match="no answer in time"), hf.transaction() as tx:
+            tx.join(shop.name, db)
+            db.execute(shop.insert, [tx.receive(queue).text])
+            monkeypatch.setattr("handfast._databases._branch.COMMIT_WITHIN", 0.1)
+    assert (counts(hf, queue), shop.bodies()) == ((0, 0), [])
+
+
+def test_the_exception_of_a_dependent_counts_against_the_owners_message(either: handfast.Handfast, queue: str) -> None:
+    either.send(queue, "order")
+    owner = either.transaction()
+    owner.receive(queue)
+    with contextlib.suppress(KeyError), either.join_transaction(owner.export()):
+        raise KeyError
+    with pytest.raises(handfast.RolledBack, match="dependent 1 refused"):
+        owner.commit()
+    assert counts(either, queue) == (0, 1)

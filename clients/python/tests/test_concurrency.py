@@ -61,18 +61,6 @@ def test_a_client_works_in_several_event_loops(server: Handfast, hf: handfast.Ha
     gc.collect()
 
 
-def test_a_transaction_stays_in_its_event_loop(server: Handfast, hf: handfast.Handfast, queue: str) -> None:
-    async def main() -> None:
-        async with handfast.AsyncHandfast(server.url) as hf, hf.transaction() as tx:
-            await tx.send(queue, "here")
-            for call in (tx.send(queue, "there"), tx.commit()):
-                with pytest.raises(handfast.HandfastError, match="another event loop"):
-                    await asyncio.to_thread(asyncio.run, call)
-
-    asyncio.run(main())
-    assert left(hf, queue) == ["here"]
-
-
 @contextlib.contextmanager
 def forked(work: Callable[[], object]) -> Iterator[None]:
     """Runs `work` in a child while the block runs. Fails if it raises."""

@@ -1,20 +1,13 @@
 """Tests the search for public queues and the tracing of messages, with two servers in a directory."""
 
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 
 import pytest
 from conftest import Connect
 from private_servers import Handfast
+from stored import eventually
 
 import handfast
-
-
-def eventually(holds: Callable[[], object]) -> None:
-    until = time.monotonic() + 60
-    while not holds():
-        assert time.monotonic() < until
-        time.sleep(0.05)
 
 
 @pytest.fixture(scope="module")

@@ -3,6 +3,7 @@
 import contextlib
 import threading
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from asgiref.sync import sync_to_async
@@ -117,7 +118,7 @@ def test_a_write_beside_the_transaction_fails_the_handler(
         "nested": "with gone as (delete from booking returning 1) select * from gone",
         "reads": "with inserted as (select * from booking for update) select * from inserted",
     }
-    hf.send_many(orders, [*statements, "routed", "long job"])
+    hf.send_many(orders, [*statements, "routed", "long job", "thread"])
 
     @worker.handler(orders)
     def handle(tx: Transaction, order: Received) -> None:
@@ -127,13 +128,17 @@ def test_a_write_beside_the_transaction_fails_the_handler(
             with handfast.django.outside_handler():
                 book("progress")
         tx.join(shop.name, db.connection)
+        if order.text == "thread":
+            with ThreadPoolExecutor(1) as threads:
+                threads.submit(book, "never")
+                threads.submit(db.connections.close_all)
         with transaction.atomic("other"):
             book(order.text, "other" if order.text == "routed" else "default")
 
     with configured(shop), configured(other, "other"):
         worker.run(until_empty=True)
     assert (shop.bodies(), other.bodies()) == (["long job", "progress", "reads"], [])
-    assert left(hf, dead) == ["before", "nested", "routed"]
+    assert left(hf, dead) == ["before", "nested", "routed", "thread"]
 
 
 def test_a_refused_send_fails_the_handler_of_an_adapter(

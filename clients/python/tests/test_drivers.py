@@ -92,14 +92,6 @@ def test_failures_with_asyncpg_are_counted(server: Handfast, hf: handfast.Handfa
     assert shop.has([])
 
 
-@pytest.mark.parametrize("end", ["commit", "rollback"])
-def test_an_end_by_the_program_is_noticed_with_asyncpg(
-    server: Handfast, hf: handfast.Handfast, queue: str, dead_letters: str, shop: Database, end: str
-) -> None:
-    assert isinstance(handle(server, queue, shop, lambda _, db: db.execute(end)), handfast.EndedByProgram)
-    assert hf.receive(dead_letters, wait=30).text == "order"
-
-
 def test_asyncpg_leaves_a_connection_alone_that_is_back_in_its_pool(server: Handfast, shop: Database) -> None:
     async def main() -> None:
         asyncio.get_running_loop().set_exception_handler(lambda *_: None)  # The pool reports the open transaction.
@@ -281,3 +273,37 @@ def test_a_timeout_ends_a_running_statement(server: Handfast, databases: Databas
     with pytest.raises((asyncpg.PostgresError, psycopg2.OperationalError)):
         asyncio.run(with_asyncpg()) if kind == "asyncpg" else with_psycopg2()
     shop.run("set lock_timeout = '15s'", "lock table booking")
+
+
+def test_a_failure_beside_a_running_statement_of_asyncpg_is_counted(
+    server: Handfast, hf: handfast.Handfast, queue: str, databases: Databases
+) -> None:
+    shop = databases("postgres")
+    hf.send(queue, "order")
+
+    async def main() -> None:
+        db = await asyncpg.connect(host="127.0.0.1", port=shop.port, user="handfast", database=shop.address)
+        async with handfast.AsyncHandfast(server.url) as client, client.transaction() as tx:
+            await tx.receive(queue)
+            await tx.join(shop.name, db)
+            await asyncio.gather(db.execute("select pg_sleep(1)"), db.execute("select 1"))
+
+    with pytest.raises(asyncpg.InterfaceError, match="another operation"):
+        asyncio.run(main())
+    assert counts(hf, queue) == (0, 1)
+
+
+@pytest.mark.parametrize("kind", ["psycopg2", "mysqlclient"])
+@pytest.mark.parametrize("is_answer", [True, False])
+def test_the_database_is_lost_while_it_commits(
+    hf: handfast.Handfast, queue: str, databases: Databases, proxies: Proxies, kind: Kind, is_answer: bool
+) -> None:
+    shop, ending = databases(kind), contextlib.nullcontext() if is_answer else pytest.raises(handfast.RolledBack)
+    proxy = proxies(shop.port)
+    hf.send(queue, "order")
+    with ending, closing(shop.connect(proxy.port)) as db, hf.transaction() as tx:
+        tx.join(shop.name, db)
+        db.cursor().execute(shop.insert, [tx.receive(queue).text])
+        setattr(proxy, "lose_answer_to" if is_answer else "lose_request", b"COMMIT")
+    assert shop.has(["order"] if is_answer else [])
+    assert is_answer or counts(hf, queue)[0] == 0

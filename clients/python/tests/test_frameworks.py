@@ -15,6 +15,7 @@ import pytest
 from conftest import Database, Databases, Kind, left, new_queue
 from django.db import connection, transaction
 from private_servers import Handfast
+from sqlalchemy import text
 from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
 from sqlalchemy.orm import sessionmaker
 from stored import eventually
@@ -122,20 +123,20 @@ def test_a_blocking_adapter(
     assert shop.stored(database) == STORED
 
 
-@pytest.mark.parametrize(("heading", "kind"), [("SQLAlchemy", "mariadb"), ("SQLAlchemy", "sqlite"), (DB_API, "sqlite")])
-def test_a_handlers_commit_stores_nothing(
-    server: Handfast, hf: handfast.Handfast, databases: Databases, heading: str, kind: Kind
+@pytest.mark.parametrize("kind", ["mariadb", "sqlite"])
+def test_a_sessions_commit_stores_nothing(
+    server: Handfast, hf: handfast.Handfast, databases: Databases, kind: Kind
 ) -> None:
-    database, shop, worker = databases(kind), Shop(hf, "lamp"), Worker(server.url)
-    with library(heading, database) as (adapt, insert):
+    database, shop, worker = databases(kind), Shop(hf, "desk", "lamp"), Worker(server.url)
+    with library("SQLAlchemy", database) as (adapt, insert):
 
         @worker.handler(shop.orders, within={database.name: adapt})
         def ship(tx: Transaction, order: Received, db: Any) -> None:
             insert(db, order.text)
-            db.commit()
+            db.commit() if order.text == "lamp" else db.execute(text("commit"))
 
         worker.run(until_empty=True)
-    assert shop.stored(database) == ([], [], ["lamp"])
+    assert shop.stored(database) == ([], [], ["desk", "lamp"])
 
 
 @contextlib.asynccontextmanager

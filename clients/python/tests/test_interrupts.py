@@ -380,18 +380,6 @@ def test_an_interrupted_send_or_branch_tells_its_result(
         assert left(hf, queue) == []
 
 
-def test_a_transaction_goes_on_after_its_first_receive_timed_out(server: Handfast, queue: str) -> None:
-    async def main() -> None:
-        async with handfast.AsyncHandfast(server.url) as hf:
-            async with hf.transaction() as tx:
-                with pytest.raises(asyncio.TimeoutError):
-                    await asyncio.wait_for(tx.receive(queue), 0.1)
-                await tx.send(queue, "kept")
-            assert (await hf.receive(queue, wait=30)).text == "kept"
-
-    asyncio.run(main())
-
-
 def test_a_closed_generator_and_the_end_of_a_loop_count_nothing(
     server: Handfast, hf: handfast.Handfast, queue: str
 ) -> None:

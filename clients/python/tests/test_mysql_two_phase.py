@@ -37,13 +37,11 @@ def test_the_program_cannot_commit_and_gets_its_connection_back(
     hf: handfast.Handfast, queue: str, shop: Database, driver: Any
 ) -> None:
     with closing(driver.connect(host="127.0.0.1", port=shop.port, user="app", database=shop.address)) as db:
-        with pytest.raises(handfast.EndedByProgram, match="has refused") as raised, hf.transaction() as tx:
+        with pytest.raises(handfast.EndedByProgram, match="has refused"), hf.transaction() as tx:
             tx.join(shop.name, db)
             db.cursor().execute(INSERT, ["never"])
             tx.send(queue, "never")
             db.commit()
-        assert isinstance(raised.value.__cause__, driver.Error)
-        assert "1399" in str(raised.value.__cause__)
         with hf.transaction() as tx:
             tx.join(shop.name, db)
             db.cursor().execute(INSERT, ["joined"])

@@ -132,3 +132,10 @@ def test_a_forgotten_exclusive_reader_releases_its_lease(hf: handfast.Handfast) 
     assert hf.queue(queue).has_exclusive_reader
     del reader
     eventually(lambda: not hf.queue(queue).has_exclusive_reader)
+
+
+def test_a_correlation_id_can_be_the_key(hf: handfast.Handfast, queue: str) -> None:
+    replies = f"{queue}-replies"
+    hf.create_queue(replies, order="correlation")
+    hf.send_many(replies, [Message("other", correlation_id="id"), Message("mine", correlation_id=b"\xff\x00")])
+    assert hf.receive(replies, key=b"\xff\x00").text == "mine"

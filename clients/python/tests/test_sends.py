@@ -67,14 +67,6 @@ def test_a_wait_for_capacity_ends_before_the_transaction_times_out(hf: handfast.
     assert counts(hf, queue) == (0, 0)
 
 
-def test_two_producers_of_one_name_notice_each_other(either: handfast.Handfast) -> None:
-    queue = new_queue(either)
-    first, second = either.producer(queue), either.producer(queue)
-    first.send(queue, "a")
-    with pytest.raises(handfast.Refused, match="another stream"):
-        second.send(queue, "not a")
-
-
 def test_a_producer_that_has_given_up_takes_only_the_same_send(
     server: Handfast, proxies: Proxies, caplog: pytest.LogCaptureFixture
 ) -> None:

@@ -241,15 +241,15 @@ def test_a_lost_connection_counts_nothing_and_is_replaced(
     assert shop.bodies() == ["plain", "unanswered"]
 
 
-def test_a_commit_by_sql_is_refused_or_noticed_in_a_transaction_that_was_open(
-    hf: handfast.Handfast, queue: str, dead_letters: str, shop: Database, engine: sqlalchemy.Engine
+def test_a_commit_by_sql_is_refused_in_a_transaction_that_was_open(
+    hf: handfast.Handfast, queue: str, shop: Database, engine: sqlalchemy.Engine
 ) -> None:
     hf.send(queue, "order")
     with Session(engine) as session, pytest.raises(handfast.EndedByProgram), hf.transaction() as tx:
         session.execute(insert(Booking).values(body=tx.receive(queue).text))
         tx.join(shop.name, session)
         session.execute(text("commit"))
-    assert hf.receive(dead_letters, wait=30).text == "order"
+    assert shop.bodies() == []
 
 
 def test_what_cannot_join_is_refused(

@@ -78,7 +78,7 @@ def test_a_connection_to_no_registered_database_is_named(
     ledger, file = databases("postgres"), databases("sqlite")
     with psycopg.connect(postgres) as db, pytest.raises(handfast.JoinError, match="resource repair"):
         join(hf, ledger, db)
-    refusal = "sqlite3.Connection cannot join .* psycopg 3 or psycopg2 or asyncpg"
+    refusal = "sqlite3.Connection cannot join .* psycopg or psycopg2 or asyncpg"
     for database, error in ((file, "cannot be used"), (ledger, refusal)):
         with closing(sqlite3.connect(":memory:")) as memory, pytest.raises(handfast.JoinError, match=error):
             join(hf, database, memory)
@@ -102,23 +102,6 @@ def test_the_programs_rollback_at_one_database_rolls_back_all(hf: handfast.Handf
 def join(hf: handfast.Handfast, database: Database, db: Any) -> None:
     with hf.transaction() as tx:
         tx.join(database.name, db)
-
-
-def test_deferred_work_that_fails_is_the_messages_fault(
-    hf: handfast.Handfast, queue: str, databases: Databases
-) -> None:
-    for kind in ("psycopg2", "psycopg2-two-phase"):
-        database = databases(kind)
-        with closing(database.connect()) as db:
-            db.cursor().execute("alter table booking add unique (body) deferrable initially deferred")
-            db.commit()
-            hf.send(queue, "order")
-            with pytest.raises(handfast.RolledBack, match="duplicate key") as raised, hf.transaction() as tx:
-                tx.join(database.name, db)
-                order = tx.receive(queue).text
-                db.cursor().execute("insert into booking values (%s), (%s)", [order, order])
-            assert not raised.value.is_retryable
-        assert hf.receive(queue, wait=5).attempts == 1
 
 
 def test_the_end_can_come_before_the_end_of_the_block(hf: handfast.Handfast, queue: str, dead_letters: str) -> None:

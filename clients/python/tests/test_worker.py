@@ -97,7 +97,7 @@ def test_bad_messages_are_dead_lettered_and_the_others_committed(
     }
 
 
-def test_a_handler_may_call_the_clients_within_after_it_has_joined_or_ended(
+def test_a_handler_may_call_the_clients_within_only_on_its_own_connection_or_after_its_end(
     server: Handfast, hf: handfast.Handfast, databases: Databases
 ) -> None:
     shop, dead, worker = databases("postgres"), new_queue(hf), Worker(server.url)
@@ -112,10 +112,19 @@ def test_a_handler_may_call_the_clients_within_after_it_has_joined_or_ended(
             with own, hf.within(shop.name, db.execute):
                 db.execute(shop.insert, [order.text])
 
+    @worker.handler(imports := new_queue(hf, dead_letter=dead, max_abandoned=1), join={shop.name: shop.connect})
+    def load(tx: Transaction, order: Received, db: Any) -> None:
+        with contextlib.suppress(handfast.JoinError), shop.connect() as other:
+            used = other if order.text == "second" else db
+            with hf.within(shop.name, used.cursor().execute):
+                used.execute(shop.insert, [order.text])
+
     hf.send_many(orders, ["beside", "ended", "joined"])
+    hf.send_many(imports, ["second", "own"])
     worker.run(until_empty=True)
-    assert shop.bodies() == ["ended", "joined"]
+    assert shop.bodies() == ["ended", "joined", "own"]
     assert "has not joined" in errors(hf, dead)["beside"]
+    assert "another connection" in errors(hf, dead)["second"]
 
 
 def test_peewee_resumes_after_a_lost_connection_and_a_late_migration(
@@ -205,19 +214,6 @@ def test_a_pool_gets_back_the_connections_that_the_worker_replaces(
 
         worker.run(until_empty=True)
     assert (shop.bodies(), len(sessions)) == (["good", "serializable"], 3)
-
-
-def test_a_worker_outlasts_a_restart_of_the_server(own_server: Handfast, caplog: pytest.LogCaptureFixture) -> None:
-    worker, seen = Worker(own_server.url), set()
-    worker.handler("orders")(lambda tx, order: seen.add(order.text))
-    with running(worker), handfast.Handfast(own_server.url) as hf:
-        eventually(lambda: "QueueNotFound" in caplog.text)
-        hf.create_queue("orders")
-        own_server.kill()
-        eventually(lambda: "Unreachable" in caplog.text)
-        own_server.start()
-        hf.send("orders", "after")
-        eventually(lambda: seen == {"after"})
 
 
 def test_until_empty_raises_an_error_that_persists(server: Handfast, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,23 +1,27 @@
-"""Tests a worker's own PostgreSQL connection."""
+"""Tests the connections that a worker gives to its handlers."""
 
 import asyncio
 import contextlib
 import functools
 import inspect
 import itertools
+import re
+import sqlite3
 from collections.abc import Callable
 from typing import Any
 
 import asyncpg
+import peewee
 import psycopg
-import psycopg2
+import psycopg2.extras
+import pyodbc
 import pytest
-from conftest import Database, Databases, new_queue
-from private_servers import IS_NIGHTLY, Handfast
+from conftest import Database, Databases, Kind, new_queue
+from private_servers import Handfast
 from server_fixtures import Proxies
 from stored import eventually
 from test_prefetch import BODIES, drain, filled, texts
-from test_worker import running
+from test_worker import errors, running
 
 import handfast
 from handfast import AsyncTransaction, Received, Transaction
@@ -28,6 +32,7 @@ DRIVERS: dict[str, Callable[[str], Any]] = {
     "psycopg2": psycopg2.connect,
     "asyncpg": asyncpg.connect,
 }
+NEVER = "insert into booking values ('never')"
 
 
 @pytest.fixture
@@ -35,6 +40,16 @@ def shop(databases: Databases, monkeypatch: pytest.MonkeyPatch) -> Database:
     """Also lifts a limit on time, so that a slow machine has chains too."""
     monkeypatch.setattr("handfast.worker._depth.WORK_MAX", 600)
     return databases("postgres")
+
+
+class OtherDriver:
+    """A connection of a driver that Handfast does not know."""
+
+    def __init__(self, connection: sqlite3.Connection) -> None:
+        self.cursor, self.close, self._connection = connection.cursor, connection.close, connection
+
+    def commit(self) -> None:
+        self._connection.commit()
 
 
 async def execute(db: Any, sql: str) -> None:
@@ -76,6 +91,128 @@ def test_each_message_has_a_transaction_of_its_own_and_an_idle_worker_has_none(
 
 
 @pytest.mark.parametrize("mode", ["join", "within"])
+@pytest.mark.parametrize(("driver", "end"), [*itertools.product(["psycopg2", "asyncpg"], ["commit", "rollback"])])
+def test_no_row_follows_the_end_of_the_transaction(
+    server: Handfast, hf: handfast.Handfast, shop: Database, driver: str, end: str, mode: str
+) -> None:
+    async def adapter(callback: Callable[..., Any]) -> None:
+        if driver == "psycopg2":
+            with contextlib.closing(connect()) as db, db:
+                await callback(db, db.cursor().execute)
+        else:
+            async with asyncpg.create_pool(shop.url(), min_size=1) as pool, pool.acquire() as db, db.transaction():
+                await callback(db, db.execute)
+
+    async def book(tx: AsyncTransaction, order: Received, db: Any) -> None:
+        for sql in [NEVER, end] * 3:
+            with contextlib.suppress(Exception):
+                await execute(db, sql)
+
+    orders, worker = filled(hf, ["order"], dead_letter=(dead := new_queue(hf))), Worker(server.url)
+    connect = functools.partial(DRIVERS[driver], shop.url())
+    options: dict[str, Any] = {mode: {shop.name: connect if mode == "join" else adapter}}
+    worker.handler(orders, **options)(book)
+    drain(hf, worker, orders)
+    assert (shop.bodies(), texts(hf, dead)) == ([], ["order"])
+
+
+def commit(_: Transaction, db: Any) -> None:
+    db.cursor().execute(NEVER)
+    db.commit()
+
+
+def commit_in_block(_: Transaction, db: Any) -> None:
+    with db:
+        db.cursor(cursor_factory=psycopg2.extras.RealDictCursor).execute(NEVER)
+
+
+def commit_over_odbc(_: Transaction, db: Any) -> None:
+    with db, db.cursor() as cursor, cursor.execute(NEVER) as result:
+        result.commit()
+
+
+def commit_transaction(tx: Transaction, db: Any) -> None:
+    db.execute(NEVER)
+    tx.commit()
+
+
+def close(_: Transaction, db: Any) -> None:
+    with db:
+        db.cursor().execute(NEVER)
+
+
+def roll_back(_: Transaction, db: Any) -> None:
+    db.rollback()
+    db.execute(NEVER)
+
+
+def peewee_of(shop: Database) -> Any:
+    if shop.kind == "sqlite":
+        return peewee.SqliteDatabase(shop.address)
+    return peewee.MySQLDatabase(shop.address, host="127.0.0.1", port=shop.port, user="app")
+
+
+@pytest.mark.parametrize(
+    ("mode", "kind", "connect", "deed", "is_caught"),
+    [
+        ("join", "psycopg2", Database.connect, commit_in_block, True),
+        ("within", "psycopg2", Database.connect, commit_in_block, True),
+        ("within", "postgres", lambda shop: pyodbc.connect(**shop.data_source()), commit_over_odbc, True),
+        ("within", "mariadb", peewee_of, commit, True),
+        ("within", "sqlite", peewee_of, commit, False),
+        ("within", "sqlite", lambda shop: OtherDriver(shop.connect()), commit, True),
+        ("join", "mariadb", Database.connect, lambda _, db: db.begin(), True),
+        ("join", "postgres", Database.connect, commit_transaction, True),
+        ("join", "postgres", Database.connect, roll_back, False),
+        ("join", "mariadb", Database.connect, close, False),
+        ("within", "mysqlclient", Database.connect, close, False),
+    ],
+)
+def test_a_handler_that_ends_its_transaction_stores_nothing_and_is_told(
+    server: Handfast,
+    hf: handfast.Handfast,
+    databases: Databases,
+    mode: str,
+    kind: Kind,
+    connect: Callable[[Database], Any],
+    deed: Callable[[Transaction, Any], None],
+    is_caught: bool,
+) -> None:
+    shop, dead, worker = databases(kind), new_queue(hf), Worker(server.url)
+
+    def adapter(callback: Callable[..., Any]) -> None:
+        with contextlib.closing(connect(shop)) as db:
+            is_peewee = isinstance(db, peewee.Database)
+            with db.atomic() if is_peewee else contextlib.nullcontext():
+                callback(db, db.execute_sql if is_peewee else lambda sql: db.cursor().execute(sql))
+            db.commit()
+
+    def book(tx: Transaction, order: Received, db: Any) -> None:
+        for _ in range(3):
+            with contextlib.suppress(Exception) if is_caught else contextlib.nullcontext():
+                deed(tx, db)
+
+    orders = filled(hf, ["order"], dead_letter=dead, max_failures=1)
+    options: dict[str, Any] = {mode: {shop.name: functools.partial(connect, shop) if mode == "join" else adapter}}
+    worker.handler(orders, **options)(book)
+    drain(hf, worker, orders)
+    assert shop.bodies() == []
+    assert re.search("Handfast|adapter", errors(hf, dead)["order"])
+
+
+@pytest.mark.parametrize("kind", ["mariadb", "mysqlclient"])
+def test_a_ping_does_not_replace_a_lost_session(hf: handfast.Handfast, databases: Databases, kind: Kind) -> None:
+    shop = databases(kind)
+    with contextlib.closing(shop.connect()) as db, pytest.raises(Exception, match=r"20(06|13)"), hf.transaction() as tx:
+        db.autocommit(True)
+        tx.join(shop.name, db)
+        shop.run(f"kill {db.thread_id()}")
+        db.ping(True)
+        db.cursor().execute(NEVER)
+    assert shop.bodies() == []
+
+
+@pytest.mark.parametrize("mode", ["join", "within"])
 def test_a_task_that_outlives_its_failed_handler_stores_nothing(
     server: Handfast, hf: handfast.Handfast, shop: Database, mode: str
 ) -> None:
@@ -108,19 +245,10 @@ def test_a_task_that_outlives_its_failed_handler_stores_nothing(
     assert (len(tasks), shop.bodies()) == (1, [])
 
 
-@pytest.mark.parametrize("lost", ["lose_answer_to", *(["lose_request"] if IS_NIGHTLY else [])])
-def test_a_database_that_is_lost_during_a_commit_repeats_and_reorders_no_message(
-    server: Handfast, hf: handfast.Handfast, shop: Database, proxies: Proxies, lost: str
+def test_consumers_cannot_share_a_connection(
+    server: Handfast, queue: str, shop: Database, caplog: pytest.LogCaptureFixture
 ) -> None:
-    orders, shipments, worker, proxy = filled(hf), new_queue(hf), Worker(server.url), proxies(shop.port)
-
-    @worker.handler(orders, prefetch=4, join={shop.name: lambda: shop.connect(proxy.port)})
-    def book(tx: Transaction, order: Received, db: Any) -> None:
-        if order.text == BODIES[4] and not order.redelivered:
-            setattr(proxy, lost, b"COMMIT")
-        db.execute(shop.insert, [order.text])
-        tx.send_with_commit(shipments, order.text)
-
-    drain(hf, worker, orders)
-    assert shop.bodies() == texts(hf, shipments) == BODIES
-    assert not proxy.is_armed
+    db, worker = shop.connect(), Worker(server.url)
+    worker.handler(queue, concurrency=2, join={shop.name: lambda: db})(print)
+    with running(worker):
+        eventually(lambda: "a connection that is in use" in caplog.text)

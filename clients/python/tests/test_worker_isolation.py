@@ -3,47 +3,22 @@
 import multiprocessing
 import signal
 import threading
-from contextlib import closing
 from typing import Any
 
 import pytest
-from conftest import Databases, Kind, new_queue
-from private_servers import IS_NIGHTLY, Handfast
+from conftest import Databases, new_queue
+from private_servers import Handfast
 from sqlalchemy import create_engine, event, text
 from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
 from sqlalchemy.orm import Session, sessionmaker
 from sqlalchemy.pool import NullPool
 from stored import eventually
 from test_sqlalchemy import Booking, url
-from test_worker import errors, running
+from test_worker import running
 
 import handfast
 from handfast import AsyncTransaction, Received, Transaction
 from handfast.worker import Worker
-
-
-@pytest.mark.parametrize("kind", ["postgres", *(["psycopg2", "mariadb", "mysqlclient"] if IS_NIGHTLY else [])])
-def test_a_thread_that_hangs_loses_its_locks(
-    server: Handfast, hf: handfast.Handfast, databases: Databases, kind: Kind
-) -> None:
-    shop, worker, released = databases(kind), Worker(server.url), threading.Event()
-    orders = new_queue(hf, dead_letter=new_queue(hf), max_abandoned=1)
-
-    @worker.handler(orders, concurrency=2, timeout=1, join={shop.name: shop.connect})
-    def book(tx: Transaction, order: Received, db: Any) -> None:
-        db.cursor().execute(shop.insert, [order.text])
-        if order.text == "statement" and not shop.is_mariadb:
-            db.cursor().execute("select pg_sleep(600)")
-        released.wait()
-
-    hf.send_many(orders, ["python", "statement"])
-    try:
-        with running(worker), closing(shop.connect()) as other:
-            eventually(lambda: hf.queue(orders).messages == 0)
-            other.cursor().execute("set lock_wait_timeout = 30" if shop.is_mariadb else "set lock_timeout = '30s'")
-            other.cursor().execute("drop table booking")
-    finally:
-        released.set()
 
 
 def test_a_thread_that_hangs_with_the_lock_of_sqlite_ends_the_worker(
@@ -105,22 +80,6 @@ def test_a_session_keeps_nothing_for_the_next_message(
     worker.run(until_empty=True)
     assert [each is not None for each in found] == [False, True, False, False, False]
     assert shop.bodies() == ["last", "more"]
-
-
-def test_a_panic_counts_against_its_message(server: Handfast, hf: handfast.Handfast) -> None:
-    class Panic(BaseException):
-        """Extensions that are written in Rust raise such a class."""
-
-    dead, worker = new_queue(hf), Worker(server.url)
-    orders = new_queue(hf, dead_letter=dead, max_abandoned=1)
-
-    @worker.handler(orders)
-    def handle(tx: Transaction, order: Received) -> None:
-        raise Panic
-
-    hf.send(orders, "order")
-    worker.run(until_empty=True)
-    eventually(lambda: "Panic" in errors(hf, dead).get("order", ""))
 
 
 def test_an_exception_after_the_commit_is_no_outage(

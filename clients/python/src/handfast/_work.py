@@ -1,14 +1,12 @@
 """The calls of a transaction, shared by the blocking and asyncio clients."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import os
 import threading
-from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Iterator, Sequence
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NoReturn
 
 from . import _tracing as tracing
 from . import _wire as wire
@@ -22,7 +20,7 @@ from ._connection._session import Server, Session, Withdrawn, log
 from ._databases._branch import as_level
 from ._io import clean_up, run
 from ._names import as_queue
-from ._orms._orm import MarkedForRollback, Orm, following_orm
+from ._orms._orm import MarkedForRollback, Orm, following_orm, is_same
 from ._protection import ENCRYPTION
 from ._sends import Outgoing, Sends
 from ._within._anchors import Anchor
@@ -48,16 +46,31 @@ Receive = wire.Receive | wire.ReceiveMany
 handled: ContextVar[tuple[HandlerWork, threading.Thread | None] | None] = ContextVar("handled", default=None)
 
 
-def _refuse_beside_handler(work: Work, name: str) -> None:
-    """Raises if `work` would commit at the database `name` apart from the running handler, and dooms that handler."""
+@contextlib.contextmanager
+def _refused_beside_handler(work: Work, name: str) -> Iterator[None]:
+    """Encloses the opening of `within`. Raises if it would commit apart from the running handler, and dooms that."""
     handler, _ = handled.get() or (None, None)
     if handler is None or handler is work or handler.state.is_over:
+        yield
         return
-    if name not in (handler.joins.within, *handler.joins.branches):
-        problem = f"the handler has not joined {name}, so each delivery would repeat the rows and sends of this within"
-        error = JoinError._misuse(f"{problem}; give the handler the option within or join, or use tx.within")
+
+    def refuse(problem: str, remedy: str) -> NoReturn:
+        error = JoinError._misuse(f"{problem}, so each delivery would repeat these rows and sends; {remedy}")
         handler.state.fail("within", error)
         raise error
+
+    remedy = "give within the execute method of the handler's connection, or of its cursor"
+    if name not in (handler.joins.within, *handler.joins.branches):
+        refuse(f"the handler has not joined {name}", f"give the handler the option within or join, and {remedy}")
+    own = branch.driver.connection if (branch := handler.joins.branches.get(name)) else handler.connection
+    try:
+        yield
+    except JoinError:
+        # At SQLite, another connection has waited for the handler's write lock in vain.
+        if work.connection is None or is_same(work.connection, own):
+            raise
+    if not is_same(work.connection, own):
+        refuse("within has another connection than the handler, or does not show which", remedy)
 
 
 class Work:
@@ -78,6 +91,8 @@ class Work:
         self.state = State(server, timeout, take_session or server.session)
         self.joins = new_joins(self.state)
         self.within = Within(self.state, self.joins)
+        self.connection: object = None
+        """The driver's connection of `within`, as far as its function shows that."""
         self.ended: Ending | None = None
         """The commit or rollback, once it has finished."""
         self.held_up = ""
@@ -338,8 +353,7 @@ class Work:
         as_text("the name of the resource", name)
         if not callable(execute):
             raise TypeError("execute must be a function that runs one statement, such as cursor.execute")
-        _refuse_beside_handler(self, name)
-        with following_orm(execute, self):
+        with _refused_beside_handler(self, name), following_orm(execute, self):
             await self.within.enter(name, execute, anchor)
 
     async def check_within(self, execute: Execute, error: Exception) -> None:

@@ -5,14 +5,12 @@
 - Any other exception has an unknown cause. The errors of databases go with it, and the server judges them (P170).
 """
 
-from __future__ import annotations
-
 import concurrent.futures
+import re
 import traceback
-from typing import TYPE_CHECKING
 
 from .. import _wire as wire
-from .._databases._facts import causes, fact_of, is_outage, mysql_number, sqlstate, withhold, without_undone
+from .._databases._facts import causes, error_number, fact_of, is_outage, sqlstate, withhold, without_undone
 from .._location import located, shortened
 from ..errors import (
     BadEncryption,
@@ -24,13 +22,14 @@ from ..errors import (
     RetryAfter,
     Unknown,
 )
-
-if TYPE_CHECKING:
-    from .._within._within import Within
-    from ._joins import Joins
-    from ._state import State
+lazy from .._within._within import Within
+lazy from ._joins import Joins
+lazy from ._state import State
 
 HIDDEN = "the text is hidden, because it may quote an encrypted message"
+CLOSED = "the program has used its connection after close(), which `with connection:` may call; leave that to Handfast"
+# How the drivers refuse a statement on a closed connection.
+USE_AFTER_CLOSE = re.compile(r"^\(\d+, ''\)$|(is|already) closed")
 
 
 def blame(error: object, kind: int = wire.Blame.MESSAGE) -> wire.Blame:
@@ -109,7 +108,10 @@ def _blame_for_causes(found: list[BaseException], state: State, joins: Joins, wi
             if state.held.has_ciphertext:
                 withhold(fact)
             facts.append(fact)
-            culprit = culprit if fact.condition == fact.CONNECTION else error
+            culprit = culprit if fact.condition == fact.CONNECTION or isinstance(culprit, EndedByProgram) else error
+    is_closed = within.was_closed or any(each.driver.is_closed_by_program() for each in joins.branches.values())
+    if is_closed and facts and all(USE_AFTER_CLOSE.search(str(each)) for each in filter(fact_of, errors)):
+        return blame(located(CLOSED, found), wire.Blame.UNKNOWN)
     if state.held.keys and any(isinstance(each, QueueNotFound) for each in errors):
         # The refusal may come from another queue manager, or from a request outside of the transaction (P227).
         facts.append(wire.DatabaseError(wire.DatabaseError.SCHEMA))
@@ -127,7 +129,7 @@ def _resource_of(error: BaseException, database: str, joins: Joins, within: With
     """The transaction's database from which the error may come. Only psycopg2 tells the connection of an error."""
     connection = getattr(getattr(error, "cursor", None), "connection", None)
     for name, branch in joins.branches.items():
-        if branch.joining.resource.kind.startswith(database) and (not connection or branch.has_connection(connection)):
+        if branch.joining.resource.kind.startswith(database) and connection in (None, branch.driver.connection):
             return name
     return joins.within if joins.within and within.kind.startswith((database, "odbc")) else ""
 
@@ -147,5 +149,5 @@ def _without_text(error: BaseException) -> str:
     """The error's class, and its code if it comes from a database. These two errors quote only headers."""
     if isinstance(error, (BadSignature, BadEncryption)):
         return str(error)
-    code = sqlstate(error) or mysql_number(error)
+    code = sqlstate(error) or error_number(error)
     return f"{type(error).__name__}{f' {code}' if code else ''}: {HIDDEN}"

@@ -10,13 +10,10 @@
    prove a rollback, the coordinator queries the database itself (P12).
 """
 
-from __future__ import annotations
-
 import contextlib
 import dataclasses
 import functools
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from .. import _wire as wire
 from .._arguments import as_text
@@ -37,10 +34,8 @@ from ..errors import (
     Unknown,
 )
 from ._blame import HIDDEN, blame, blame_for_request, connection_loss, is_counted, of_batch
-
-if TYPE_CHECKING:
-    from ._joins import Joins
-    from ._state import State
+lazy from ._joins import Joins
+lazy from ._state import State
 
 # The timeout for the response to a commit request.
 ANSWERED_WITHIN = 60.0
@@ -54,8 +49,8 @@ PAUSE_MIN, PAUSE_MAX = 0.05, 2.0
 UNDECIDED, COMMITTED, ROLLED_BACK = Outcome("undecided"), Outcome("committed"), Outcome("rolled back")
 
 LEAVE_IT = (
-    "leave commit() and rollback() to Handfast, and open the connection, or take it from its pool, "
-    "outside of the transaction's block; to commit yourself, use within in place of join"
+    "leave commit() and rollback() to Handfast, avoid DDL at MariaDB and MySQL and OR ROLLBACK at SQLite, "
+    "and open the connection, or take it from its pool, outside of the transaction's block"
 )
 
 
@@ -421,10 +416,8 @@ class Ending:
             await self._roll_back_remotes(told)
         if self._session is None or not self._id:
             return UNDECIDED
-        ask = wire.Rollback(self._id, told, self.is_database_open)
-        outcome = await tell_rollback(self._session, ask)
-        if isinstance(answer := self._session.late_answer(ask), wire.TransactionOutcome):
-            self.verdict = answer
+        self.verdict = await tell_rollback(self._session, wire.Rollback(self._id, told, self.is_database_open))
+        outcome = known(self.verdict)
         self._leaves_remotes = self._has_early_marker() and (outcome != UNDECIDED or self.is_database_open)
         return outcome
 
@@ -441,14 +434,14 @@ class Ending:
         return enlisted.resource != self._joins.cached
 
 
-async def tell_rollback(session: Session, ask: wire.Rollback | wire.BranchRollback) -> Outcome:
+async def tell_rollback(session: Session, ask: wire.Rollback | wire.BranchRollback) -> wire.TransactionOutcome:
     """Requests a rollback. If the request is lost, the server rolls back when it detects the disconnect."""
     with contextlib.suppress(RequestError):
         # The coordinator answers with an outcome, and a queue manager with `Done`.
         answer = await (session.server if session.is_torn else session).ask(ask, wire.Answer, ASKED_FOR)
         if isinstance(answer, wire.TransactionOutcome):
-            return known(answer)
-    return UNDECIDED
+            return answer
+    return wire.TransactionOutcome()
 
 
 async def ask_outcome(server: Server, id: str, within: float = 2 * OUTCOME_WAIT) -> Outcome:  # noqa: A002
@@ -463,16 +456,12 @@ def ask_blocking(server: Server, id: str) -> Outcome:  # noqa: A002
 
 
 def known(outcome: wire.TransactionOutcome) -> Outcome:
-    heuristic = {
-        wire.Heuristic.COMMIT: "heuristic commit",
-        wire.Heuristic.ROLLBACK: "heuristic rollback",
-        wire.Heuristic.MIXED: "heuristic mixed",
-    }
+    heuristic = {wire.Heuristic.COMMIT: "commit", wire.Heuristic.ROLLBACK: "rollback", wire.Heuristic.MIXED: "mixed"}
     if outcome.kind == outcome.COMMITTED:
         return Outcome("committed")
     kind = RowsStored if outcome.rows_stored else DatabaseOpen if outcome.database_open else Outcome
     if outcome.kind == outcome.ROLLED_BACK:
         return kind("rolled back", outcome.reason)
     if outcome.kind == outcome.HEURISTIC:
-        return Outcome("heuristic", heuristic.get(outcome.heuristic, "heuristic hazard"))
+        return Outcome("heuristic", f"heuristic {heuristic.get(outcome.heuristic, 'hazard')}")
     return Outcome("forgotten") if outcome.kind == outcome.FORGOTTEN else kind("undecided", outcome.reason)

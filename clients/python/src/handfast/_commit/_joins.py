@@ -1,7 +1,5 @@
 """The resources of a transaction: its databases, other queue managers and participants."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
@@ -10,7 +8,7 @@ from .. import _wire as wire
 from .._clock import monotonic
 from .._connection._service_keys import service_key
 from .._connection._session import Server, Session, Withdrawn
-from .._databases._branch import Branch, Joining, join
+from .._databases._branch import Branch, Joining
 from .._io import on_error
 from .._orms._orm import Orm, orm_of
 from ..errors import JoinError, Refused, RequestError
@@ -67,7 +65,7 @@ class Joins:
         return joining
 
     async def _start(self, joining: Joining, connection: object) -> Branch:
-        return await (connection.join(joining) if isinstance(connection, Orm) else join(joining, connection))
+        return await (connection.join(joining) if isinstance(connection, Orm) else Branch(joining, connection).join())
 
     async def mark_early(self, name: str, connection: object) -> None:
         """Inserts the early marker of a database that joins only at the commit."""

@@ -1,7 +1,5 @@
 """The state that the parts of a transaction share: its phase, its session, its time limit and its messages."""
 
-from __future__ import annotations
-
 import contextlib
 import enum
 import inspect
@@ -217,7 +215,7 @@ class State:
             facts = [wire.DatabaseError(wire.DatabaseError.CONNECTION)]
         for fact in facts:
             fact.step, fact.resource = step, resource
-            if self.held.has_ciphertext and step not in (fact.OPEN, fact.ROLL_BACK):
+            if self.held.has_ciphertext and step == fact.CLOSE:
                 withhold(fact)
         return facts
 

@@ -4,8 +4,6 @@ A single server is simply connected to. The members of a cluster are tried side 
 nobody.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Server sessions, each on a dedicated connection, and the pool of idle sessions."""
 
-from __future__ import annotations
-
 import contextlib
 import copy
 import functools

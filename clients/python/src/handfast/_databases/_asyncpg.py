@@ -11,13 +11,31 @@ import asyncpg
 
 from .._io import Blocking, Io
 from .._wire import Script
-from ._driver import Driver, StillRunning
+from ..errors import EndedByProgram
+from ._driver import REFUSED, Driver, StillRunning
+
+# The methods of asyncpg's protocol that run a statement, also a prepared one.
+STATEMENTS = frozenset(("query", "bind_execute", "bind_execute_many", "copy_in", "copy_out"))
+
+
+class GuardedProtocol:
+    """Stands for the protocol of a connection, and calls `check` before each statement."""
+
+    def __init__(self, protocol: Any, check: Callable[[], None]) -> None:
+        self.original, self._check = protocol, check
+
+    def __getattr__(self, name: str) -> Any:
+        if name in STATEMENTS:
+            self._check()
+        return getattr(self.original, name)
 
 
 class Asyncpg(Driver):
     tracks_transaction = True
     # It is `None` if the branch has adopted a transaction, whose owner ends it.
     _transaction: Any = None
+    _guard: GuardedProtocol | None = None
+    _is_in_script = False
 
     def __init__(self, io: Io, connection: Any) -> None:
         super().__init__(io, _behind(connection))
@@ -38,8 +56,20 @@ class Asyncpg(Driver):
         if self._transaction is not None:
             await self._attempt(self._transaction.rollback, within)
 
-    def has_autocommitted(self) -> bool:
-        return not self.is_closed() and not self.connection.is_in_transaction()
+    def guard(self) -> None:
+        """Once the transaction has ended, each statement would commit by itself."""
+        connection, releases = self.connection, self.connection._pool_release_ctr
+
+        def check() -> None:
+            is_programs = not self._is_in_script and connection._pool_release_ctr == releases
+            if is_programs and not connection.is_in_transaction():
+                raise EndedByProgram(REFUSED)
+
+        connection._protocol = self._guard = GuardedProtocol(connection._protocol, check)
+
+    def unguard(self) -> None:
+        if self._guard and self.connection._protocol is self._guard:
+            self.connection._protocol = self._guard.original
 
     def is_interrupted(self) -> bool:
         return not self.is_closed() and bool(self.connection._protocol._is_cancelling())
@@ -63,6 +93,7 @@ class Asyncpg(Driver):
 
     async def _attempt(self, call: Callable[[], Awaitable[object]], within: float) -> None:
         timer = asyncio.get_running_loop().call_later(within, self.close)
+        self._is_in_script = True
         try:
             await call()
         except BaseException as error:
@@ -72,6 +103,7 @@ class Asyncpg(Driver):
                 raise StillRunning from None
             raise
         finally:
+            self._is_in_script = False
             timer.cancel()
 
 

@@ -1,26 +1,21 @@
 """Runs the server's script for a database that has joined a transaction."""
 
-from __future__ import annotations
-
 import contextlib
-import functools
 import logging
 import math
 import os
 import threading
 import weakref
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Literal, get_args
+from typing import Literal, Self, get_args
 
-from .._clock import monotonic
+from .._clock import monotonic, repeat
 from .._io import clean_up
 from .._wire import DatabaseError, Resource, Script
-from ..errors import JoinError
-from ._driver import StillRunning, driver_of
-
-if TYPE_CHECKING:
-    from .._commit._state import State
+from ..errors import EndedByProgram, JoinError
+from ._driver import REFUSED, StillRunning, driver_of
+lazy from .._commit._state import State
 
 # The time limit of a deciding COMMIT or a PREPARE. If a client does not report within 30 s, the coordinator fences
 # its transaction.
@@ -33,6 +28,7 @@ CUT_OFF_POLL = 0.5
 log = logging.getLogger("handfast")
 
 Isolation = Literal["read committed", "repeatable read", "serializable"]
+Run = Callable[[Sequence[str]], Awaitable[object]]
 
 # The branch that each connection joined last, by the connection's `id`. A pool may lend it out again too early.
 _users: weakref.WeakValueDictionary[int, Branch] = weakref.WeakValueDictionary()
@@ -89,6 +85,8 @@ class Branch:
         """The rollback has found that rows may be stored."""
         self.is_disowned: Callable[[], bool] = lambda: False
         """Whether the ORM that lent the connection has closed it or has returned it to its pool."""
+        self.last_writes: list[str] = []
+        """Statements that travel with the script's `close` at a last resource, which saves their round trip."""
         self._state, self._script = joining.state, joining.script
         self._is_joined = self._is_closing = self._is_left_busy = False
         self._key = id(self.driver.connection)
@@ -100,73 +98,55 @@ class Branch:
         left = COMMIT_WITHIN if self._is_joined else self._state.waits_end() - monotonic()
         return max(0.1, min(COMMIT_WITHIN, left))
 
-    async def execute(self, statements: Sequence[str]) -> None:
-        if filled := self.joining.fill(statements):
+    async def execute(self, statements: Sequence[str], verbatim: Sequence[str] = ()) -> None:
+        if filled := [*verbatim, *self.joining.fill(statements)]:
             try:
                 await self.driver.run(filled, self._patience)
             except StillRunning:
                 self._is_left_busy = True
                 raise
 
-    async def start(self, *, may_adopt: bool) -> None:
+    async def join(self, *, may_adopt: bool = False) -> Self:
+        """`may_adopt`: an open transaction becomes the branch. The caller knows that no savepoint is open in it."""
+        given = f"the connection given for {self.name}"
         if misuse := self.driver.misuse():
-            raise JoinError._misuse(f"the connection given for {self.name} {misuse}")
+            raise JoinError._misuse(f"{given} {misuse}")
         if self.driver.is_closed():
-            raise JoinError(f"the connection given for {self.name} is closed")
-        async with self._opening():
+            raise JoinError(f"{given} is closed")
+        async with opening(self._state, self.name):
             is_adopted = await self.driver.is_in_transaction(self._script, self._patience)
         if is_adopted and not may_adopt:
             state = "is inside a transaction, which a SELECT may have opened as well"
-            raise JoinError._misuse(
-                f"the connection given for {self.name} {state}; commit or roll back first, or use within"
-            )
+            raise JoinError._misuse(f"{given} {state}; commit or roll back first, or use within")
         if self._script.xa and (is_adopted or self.joining.is_marked):
             if not self.joining.script_without_xa:
                 state = "is inside a transaction, which MySQL cannot prepare"
-                raise JoinError._misuse(
-                    f"the connection given for {self.name} {state}; join before the first statement"
-                )
+                raise JoinError._misuse(f"{given} {state}; join before the first statement")
             self._script = self.joining.script_without_xa
         if previous := _users.get(self._key):
             previous.driver.unguard()
         _users[self._key] = self
         try:
-            async with self._opening():
+            async with opening(self._state, self.name):
                 await self._open(is_adopted=is_adopted)
         except BaseException as error:
             await clean_up(self.joining.io, error, self.end_by_rollback())
             raise
+        return self
 
     async def _open(self, *, is_adopted: bool) -> None:
-        script, joining = self._script, self.joining
-        for setting in script.settings:
-            with contextlib.suppress(Exception):
-                await self.execute([setting])
-        begin: Sequence[str] = []
-        if not is_adopted:
-            joining.level = joining.level or self.driver.isolation_level()
-            begin = await self.driver.enter(script.begin, self._patience)
-        await self.execute([*begin, *script.open, *(script.find_mark if joining.is_marked else script.mark)])
+        script = self._script
+        await run_each(self.execute, script.settings)
+        begin = [] if is_adopted else await self.driver.enter(script.begin, self._patience)
+        await self.execute([*begin, *script.open, *(script.find_mark if self.joining.is_marked else script.mark)])
         self.driver.guard()
         self._is_joined, self._cut_off_at = True, self._state.deadline + CUT_OFF_GRACE
-        _watch_timers(self._process)
+        repeat(_cut_off_late, CUT_OFF_POLL)
 
     async def mark_early(self) -> None:
         """Inserts the early marker row into the open transaction, which has not joined yet."""
-        async with self._opening():
+        async with opening(self._state, self.name):
             await self.execute(self._script.mark)
-
-    @contextlib.asynccontextmanager
-    async def _opening(self) -> AsyncIterator[None]:
-        try:
-            yield
-        except Exception as error:
-            verdict = await self._state.classify(self._state.describe(error, DatabaseError.OPEN, self.name))
-            text = f"{self.name} cannot be used: {str(error).strip()}{verdict.advice and f'; {verdict.advice}'}"
-            raise JoinError(text, is_retryable=verdict.retryable) from error
-
-    def has_connection(self, connection: object) -> bool:
-        return id(connection) == self._key
 
     def is_given_away(self) -> bool:
         """Whether the program has closed the connection, or has let it join another transaction."""
@@ -176,8 +156,10 @@ class Branch:
         """Ends the work. A two-phase database prepares, perhaps also after an error. The coordinator finds out (P8)."""
         if await self.driver.is_in_use():
             raise StillRunning
+        if self.driver.was_refused:
+            raise EndedByProgram(REFUSED)
         self._is_closing = True
-        await (self.execute(self._script.close) if self.is_last else self._end(self._script.close))
+        await (self.execute(self._script.close, self.last_writes) if self.is_last else self._end(self._script.close))
 
     async def commit(self, probes: Sequence[str]) -> None:
         """Commits at the last resource, after the coordinator's `go`. After an error, only the server can tell."""
@@ -208,11 +190,7 @@ class Branch:
 
     async def _roll_back(self) -> None:
         self.driver.unguard()
-        for statement in self._script.undo:
-            try:
-                await self.execute([statement])
-            except Exception as error:
-                self._state.undo_errors += self._state.describe(error, DatabaseError.ROLL_BACK, self.name)
+        await undo(self._state, self.name, self.execute, self._script)
         try:
             await self._end(self._script.roll_back)
         except Exception:
@@ -245,26 +223,40 @@ class Branch:
                 log.warning("transaction %s has timed out; ending its session at %s", self._state.id, self.name)
 
 
-@functools.cache
-def _watch_timers(process: int) -> None:
-    """Starts one thread in each process. It is no task, because a statement may block the event loop."""
-
-    def look() -> None:
-        for branch in filter(None, [reference() for reference in _users.valuerefs()]):
-            branch.cut_off_if_late()
-
-    def watch(never: threading.Event) -> None:
-        while not never.wait(CUT_OFF_POLL):
-            look()
-
-    threading.Thread(target=watch, args=[threading.Event()], name=f"handfast-timeouts-{process}", daemon=True).start()
+def _cut_off_late() -> None:
+    """Runs in a thread, because a statement may block the event loop."""
+    for branch in filter(None, [reference() for reference in _users.valuerefs()]):
+        branch.cut_off_if_late()
 
 
-async def join(joining: Joining, connection: object, *, may_adopt: bool = False) -> Branch:
-    """`may_adopt`: an open transaction becomes the branch. The caller knows that no savepoint is open in it."""
-    branch = Branch(joining, connection)
-    await branch.start(may_adopt=may_adopt)
-    return branch
+@contextlib.asynccontextmanager
+async def opening(state: State, name: str, remedy: str = "") -> AsyncIterator[None]:
+    """Turns a failure of the SQL that opens a join or a `within` into a `JoinError`. `remedy`: for a lasting one."""
+    try:
+        yield
+    except JoinError:
+        raise
+    except Exception as error:
+        verdict = await state.classify(state.describe(error, DatabaseError.OPEN, name))
+        advice = verdict.advice or ("" if verdict.retryable else remedy)
+        text = f"{name} cannot be used: {str(error).strip()}{advice and f'; {advice}'}"
+        raise JoinError(text, is_retryable=verdict.retryable) from error
+
+
+async def run_each(run: Run, statements: Sequence[str]) -> list[Exception]:
+    """Goes on after errors, and returns them."""
+    errors = []
+    for statement in statements:
+        try:
+            await run([statement])
+        except Exception as error:
+            errors.append(error)
+    return errors
+
+
+async def undo(state: State, name: str, run: Run, script: Script) -> None:
+    for error in await run_each(run, script.undo):
+        state.undo_errors += state.describe(error, DatabaseError.ROLL_BACK, name)
 
 
 def as_level(isolation: object) -> str | None:

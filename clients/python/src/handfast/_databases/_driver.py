@@ -1,17 +1,14 @@
 """The interface through which a branch runs the server's script on the application's connection."""
 
-from __future__ import annotations
-
-import functools
-import importlib
+import pkgutil
 import socket
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Any, NamedTuple
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any, cast
 
 from .._io import Io
 from .._wire import Resource, Script
-from ..errors import JoinError
+from ..errors import EndedByProgram, JoinError
 from ._facts import is_of
 
 if TYPE_CHECKING:
@@ -45,6 +42,9 @@ if TYPE_CHECKING:
     )
 
 
+REFUSED = "only Handfast, or the adapter of a handler, may end the transaction of this connection"
+
+
 class StillRunning(Exception):
     """The program has left a statement unfinished, so the connection takes none of the script."""
 
@@ -62,6 +62,9 @@ class Driver(ABC):
     an empty transaction open, which `leave` lets the driver roll back.
     """
 
+    was_refused = False
+    """`guard` has refused to end the transaction. That must not commit, even if the program has caught the error."""
+
     def __init__(self, io: Io, connection: Any) -> None:
         self.io = io
         self.connection = connection
@@ -72,10 +75,6 @@ class Driver(ABC):
 
     @abstractmethod
     async def is_in_transaction(self, script: Script, within: float) -> bool: ...
-
-    def isolation_level(self) -> str | None:
-        """The level that the program has set in the driver, if the script's `begin` would ignore it."""
-        return None
 
     async def enter(self, begin: Sequence[str], within: float) -> Sequence[str]:
         """Precedes a transaction that is not open yet. Returns the statements that begin it."""
@@ -91,12 +90,13 @@ class Driver(ABC):
     def unguard(self) -> None:  # noqa: B027
         """Undoes `guard`. It does no I/O, and can be repeated."""
 
-    async def leave(self, within: float) -> None:  # noqa: B027
+    async def leave(self, within: float) -> None:
         """Follows the end of the transaction, and returns the driver to its state before `enter`."""
+        self.unguard()
 
     def has_refused(self, error: BaseException) -> bool:
-        """Whether `guard` has caused this error."""
-        return False
+        """Whether `guard` has caused this error, or has doomed the transaction before it."""
+        return self.was_refused or (isinstance(error, EndedByProgram) and error.id is None)
 
     def has_autocommitted(self) -> bool:
         """Whether the program has ended the transaction with SQL, after which each statement has committed."""
@@ -135,33 +135,22 @@ class Driver(ABC):
         """Closes the connection, aborting any operation in progress (P21)."""
 
 
-class Supported(NamedTuple):
-    name: str
-    package: str
-    """Where the class of its connections is defined."""
-    driver: str
-    """The module and the class of its `Driver`. The module imports the package, which need not be installed."""
-
-
-PYMYSQL = Supported("PyMySQL", "pymysql", "_mysql.Pymysql")
-DATABASES = {
-    "postgres": (
-        Supported("psycopg 3", "psycopg", "_psycopg.Psycopg"),
-        Supported("psycopg2", "psycopg2", "_psycopg2.Psycopg2"),
-        Supported("asyncpg", "asyncpg", "_asyncpg.Asyncpg"),
-    ),
-    "mysql": (PYMYSQL, Supported("mysqlclient", "MySQLdb", "_mysql.Mysqlclient")),
-    "sqlite": (Supported("sqlite3", "sqlite3", "_sqlite.Sqlite"),),
+# Each driver by the package of its connections. Its module imports that package, which need not be installed.
+SUPPORTED = {
+    "postgres": {"psycopg": "_psycopg:Psycopg", "psycopg2": "_psycopg2:Psycopg2", "asyncpg": "_asyncpg:Asyncpg"},
+    "mysql": {"pymysql": "_mysql:Pymysql", "MySQLdb": "_mysql:Mysqlclient"},
+    "sqlite": {"sqlite3": "_sqlite:Sqlite"},
 }
 
 
 def find_driver(io: Io, kind: str, connection: object) -> Driver | None:
     """`kind`: that of the resource."""
-    for each in DATABASES.get(kind.partition("-")[0], ()):
-        if is_of(connection, [each.package], "Connection", "AsyncConnection", "connection", "PoolConnectionProxy"):
+    drivers = SUPPORTED.get(kind.partition("-")[0], {})
+    for package in drivers:
+        if is_of(connection, [package], "Connection", "AsyncConnection", "connection", "PoolConnectionProxy"):
             # `pymysql.install_as_MySQLdb()` can load PyMySQL's classes under the other name.
-            found = PYMYSQL if each.package == "MySQLdb" and hasattr(connection, "_sock") else each
-            return _load(found.driver)(io, connection)
+            path = drivers["pymysql" if package == "MySQLdb" and hasattr(connection, "_sock") else package]
+            return cast(Driver, pkgutil.resolve_name(f"{__package__}.{path}")(io, connection))
     return None
 
 
@@ -169,16 +158,9 @@ def driver_of(io: Io, resource: Resource, connection: object) -> Driver:
     if driver := find_driver(io, resource.kind, connection):
         return driver
     given = f"{type(connection).__module__}.{type(connection).__qualname__}"
-    names = " or ".join(each.name for each in DATABASES.get(resource.kind.partition("-")[0], ()))
+    names = " or ".join(SUPPORTED.get(resource.kind.partition("-")[0], ()))
     orms = "SQLAlchemy's Session, AsyncSession, Connection or AsyncConnection, or Django's connection"
     raise JoinError._misuse(
         f"{given} cannot join {resource.name}, which is registered as {resource.kind}; "
         f"give a connection of {names}, or on top of one of them {orms}; for any other, use within"
     )
-
-
-@functools.cache
-def _load(path: str) -> Callable[[Io, object], Driver]:
-    module, _, name = path.partition(".")
-    kind: Callable[[Io, object], Driver] = getattr(importlib.import_module(f".{module}", __package__), name)
-    return kind

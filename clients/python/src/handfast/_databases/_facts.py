@@ -28,8 +28,6 @@ REFUSED_VALUES = {
     "Python int too large to convert to SQLite INTEGER": "sqlite",
 }
 
-SQLITE_ERROR = 1
-
 
 def fact_of(error: BaseException) -> DatabaseError | None:
     """`None` for an error that does not come from a database, its driver or its pool."""
@@ -39,7 +37,7 @@ def fact_of(error: BaseException) -> DatabaseError | None:
         return None
     if is_of(error, DRIVERS["sqlite"]) and not hasattr(error, "sqlite_errorcode"):
         return None  # The driver has raised it, not SQLite.
-    if sqlstate(error) or error_number(error) not in ("", "0"):
+    if sqlstate(error) or error_number(error):
         condition = DatabaseError.ANSWERED
     elif is_of(error, POSTGRES_DRIVERS, "DataError"):
         condition = DatabaseError.BAD_VALUE
@@ -47,10 +45,13 @@ def fact_of(error: BaseException) -> DatabaseError | None:
         condition = DatabaseError.CONNECTION
     else:
         return None
-    fact = DatabaseError(condition, database_of(error), sqlstate=sqlstate(error), number=error_number(error))
+    database = next((name for name, packages in DRIVERS.items() if is_of(error, packages)), "")
+    fact = DatabaseError(condition, database, sqlstate=sqlstate(error), number=str(error_number(error) or ""))
+    diagnostic = getattr(error, "diag", None)
+    routine = getattr(diagnostic, "source_function", None) or getattr(error, "server_source_function", None)
     # The statement and the details are left out, because the application's values in them could match a rule.
-    message = getattr(getattr(error, "diag", None), "message_primary", None) or getattr(error, "message", error)
-    fact.routine, fact.message = str(routine(error) or ""), shortened(str(message))
+    message = getattr(diagnostic, "message_primary", None) or getattr(error, "message", error)
+    fact.routine, fact.message = str(routine or ""), shortened(str(message))
     return fact
 
 
@@ -67,19 +68,16 @@ def _is_of_connection(error: BaseException) -> bool:
 
 
 def withhold(fact: DatabaseError) -> None:
-    """Removes the text that may quote an encrypted message (S24), except for the name of a check of the script."""
-    found = re.search("handfast_[a-z_]+", fact.message)
+    """Removes the text that may quote an encrypted message (S24), except for that of a check of the script."""
+    found = re.search(r"handfast_[a-z_]+|this is a copy of the database [\w ,-]+", fact.message)
     fact.message, fact.withheld = found[0] if found else "", True
 
 
 def is_answered(error: BaseException) -> bool:
     """Whether the database has sent this error. MySQL's client libraries have numbers of their own."""
     fact = fact_of(error)
-    return bool(fact and fact.condition == fact.ANSWERED) and (mysql_number(error) or 0) // 1000 not in (2, 5)
-
-
-def database_of(error: BaseException) -> str:
-    return next((name for name, packages in DRIVERS.items() if is_of(error, packages)), "")
+    is_of_library = is_of(error, MYSQL_DRIVERS) and error_number(error) // 1000 in (2, 5)
+    return bool(fact and fact.condition == fact.ANSWERED) and not is_of_library
 
 
 def causes(error: BaseException, outer: BaseException | None) -> list[BaseException]:
@@ -129,17 +127,17 @@ def sqlstate(error: BaseException) -> str:
     return str(getattr(error, "sqlstate", None) or getattr(error, "pgcode", None) or odbc_state(error))
 
 
-def error_number(error: BaseException) -> str:
-    """The database's own number of a PEP 249 error, or nothing."""
-    if is_of(error, ("sqlite3",)):
-        return str(sqlite_code(error) or SQLITE_ERROR)
+def error_number(error: BaseException) -> int:
+    """The database's own number of a PEP 249 error, or zero. At SQLite it is the primary result code."""
+    if is_of(error, DRIVERS["sqlite"]):
+        return getattr(error, "sqlite_errorcode", 0) & 0xFF
     if odbc_state(error):
         found = re.search(r"\((-?\d+)\) \(SQL\w+\)", str(error.args[1]))
-        return found[1] if found else ""
+        return int(found[1]) if found else 0
     if not error.args or all(kind.__name__ != "DatabaseError" for kind in type(error).__mro__):
-        return ""
+        return 0
     number = getattr(error.args[0], "code", error.args[0])  # Oracle's driver has an object there.
-    return str(number) if isinstance(number, int) else ""
+    return number if isinstance(number, int) else 0
 
 
 def odbc_state(error: BaseException) -> str:
@@ -147,19 +145,3 @@ def odbc_state(error: BaseException) -> str:
     state = error.args[0] if len(error.args) == 2 else None
     is_state = isinstance(state, str) and re.fullmatch("[0-9A-Z]{5}", state)
     return str(state) if is_state and any(kind.__name__ == "Error" for kind in type(error).__mro__) else ""
-
-
-def routine(error: BaseException) -> object:
-    return getattr(getattr(error, "diag", None), "source_function", getattr(error, "server_source_function", None))
-
-
-def mysql_number(error: BaseException) -> int | None:
-    """The number of an error of MariaDB or MySQL; `None` if the driver gave it none."""
-    number = error.args[0] if error.args and is_of(error, MYSQL_DRIVERS) else None
-    return number if isinstance(number, int) and number > 0 else None
-
-
-def sqlite_code(error: BaseException) -> int | None:
-    """The primary result code of an error of SQLite, as far as it is known."""
-    code: int | None = getattr(error, "sqlite_errorcode", None)
-    return None if code is None else code & 0xFF

@@ -1,15 +1,17 @@
 """The connections of PyMySQL and mysqlclient. With the flag MULTI_STATEMENTS, a list takes one round trip."""
 
+import re
 from collections.abc import Sequence
 
 from .._wire import Script
 from ..errors import EndedByProgram
-from ._driver import Driver, StillRunning
-from ._facts import is_answered, mysql_number
+from ._driver import REFUSED, Driver, StillRunning
+from ._facts import error_number, is_answered
 
 MULTI_STATEMENTS = 1 << 16
 # The program has not fetched all rows of an unbuffered cursor.
 OUT_OF_SYNC = 2014
+COMMITS = re.compile(rb"\s*(commit|begin|start transaction)[\s;]*", re.IGNORECASE)
 
 
 class Mysql(Driver):
@@ -24,18 +26,23 @@ class Mysql(Driver):
         return False
 
     def guard(self) -> None:
-        """Only an XA transaction refuses a commit by itself."""
+        """Only an XA transaction refuses a commit by itself. A begin commits too, and a ping may reconnect."""
+        query, ping = self.connection.query, self.connection.ping
 
-        def refuse() -> None:
-            raise EndedByProgram("commit() is refused on a connection that has joined")
+        def refuse() -> object:
+            self.was_refused = True
+            raise EndedByProgram(REFUSED)
 
-        self.connection.commit = refuse
+        def guarded(sql: str | bytes, *arguments: object, **options: object) -> object:
+            is_commit = COMMITS.fullmatch(sql.encode(errors="replace") if isinstance(sql, str) else sql)
+            return refuse() if is_commit else query(sql, *arguments, **options)
+
+        self.connection.ping = lambda *_, **__: ping(False) if isinstance(self, Pymysql) else ping()
+        vars(self.connection).update(commit=refuse, begin=refuse, query=guarded)
 
     def unguard(self) -> None:
-        vars(self.connection).pop("commit", None)
-
-    def has_refused(self, error: BaseException) -> bool:
-        return isinstance(error, EndedByProgram) and error.id is None
+        for name in ("commit", "begin", "query", "ping"):
+            vars(self.connection).pop(name, None)
 
     def is_closed(self) -> bool:
         return not self.connection.open
@@ -95,6 +102,6 @@ class Mysqlclient(Mysql):
         except BaseException as error:
             if not is_answered(error):
                 self.close()  # Results may be left unread.
-            if mysql_number(error) == OUT_OF_SYNC:
+            if error_number(error) == OUT_OF_SYNC:
                 raise StillRunning from None
             raise

@@ -18,7 +18,7 @@ class Psycopg(Driver):
     connection: psycopg.Connection[Any] | psycopg.AsyncConnection[Any]
     # The program's `autocommit` and `read_only`, while the guard has replaced them.
     _modes: tuple[bool, bool | None] | None = None
-    _has_failed = False
+    _has_failed = _has_begun_anew = False
 
     def misuse(self) -> str:
         return "is in pipeline mode; enter the pipeline after join" if self._is_in_pipeline() else ""
@@ -29,9 +29,10 @@ class Psycopg(Driver):
     async def is_in_transaction(self, script: Script, within: float) -> bool:
         return self.connection.pgconn.transaction_status != Status.IDLE
 
-    def isolation_level(self) -> str | None:
+    async def enter(self, begin: Sequence[str], within: float) -> Sequence[str]:
+        """Keeps the isolation level that the program has set in the driver, unless `open` names another."""
         level = self.connection.isolation_level
-        return None if level is None else psycopg.IsolationLevel(level).name.replace("_", " ")
+        return begin if level is None else [f"BEGIN ISOLATION LEVEL {level.name.replace('_', ' ')}"]
 
     def guard(self) -> None:
         """Once the transaction has ended, psycopg begins a read-only one for the next statement."""
@@ -40,9 +41,12 @@ class Psycopg(Driver):
 
     def unguard(self) -> None:
         if self._modes:
-            self._has_failed = self.is_interrupted()
+            self._has_failed, self._has_begun_anew = self.is_interrupted(), bool(self.connection._begin_statement)
             self._set_modes(*self._modes)
             self._modes = None
+
+    def has_refused(self, error: BaseException) -> bool:
+        return self._has_begun_anew and isinstance(error, psycopg.errors.ReadOnlySqlTransaction)
 
     def _set_modes(self, autocommit: bool, read_only: bool | None) -> None:
         """The public setters refuse inside a transaction."""

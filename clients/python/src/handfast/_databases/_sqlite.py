@@ -8,14 +8,14 @@ from typing import Any
 from .._clock import monotonic
 from .._wire import Script
 from ._driver import Driver, StillRunning
-from ._facts import sqlite_code
+from ._facts import error_number
 
 
 class Sqlite(Driver):
     connection: sqlite3.Connection
     # The program's `autocommit` and `isolation_level`, while `enter` has replaced them.
     _modes: tuple[Any, Any] | None = None
-    _is_guarded = _is_in_script = _has_refused = False
+    _is_guarded = _is_in_script = False
 
     def misuse(self) -> str:
         is_always_open = not self.is_closed() and self.connection.autocommit is False
@@ -38,7 +38,7 @@ class Sqlite(Driver):
     def _authorize(self, action: int, operation: str | None, *_: object) -> int:
         is_refused = action == sqlite3.SQLITE_TRANSACTION and operation != "ROLLBACK"
         if (is_refused or not self.connection.in_transaction) and not self._is_in_script:
-            self._has_refused = True
+            self.was_refused = True
             return sqlite3.SQLITE_DENY
         return sqlite3.SQLITE_OK
 
@@ -49,12 +49,6 @@ class Sqlite(Driver):
                 self.connection.set_authorizer(None)
             if self._modes and not self.connection.in_transaction:  # Turning autocommit on would commit.
                 (self.connection.autocommit, self.connection.isolation_level), self._modes = self._modes, None
-
-    async def leave(self, within: float) -> None:
-        self.unguard()
-
-    def has_refused(self, error: BaseException) -> bool:
-        return self._has_refused and sqlite_code(error) == sqlite3.SQLITE_AUTH
 
     def is_closed(self) -> bool:
         try:
@@ -89,7 +83,7 @@ class Sqlite(Driver):
                 if "SQL statements in progress" in str(error):
                     raise StillRunning from None
                 # BUSY leaves the transaction open and whole (P15).
-                if sqlite_code(error) != sqlite3.SQLITE_BUSY or monotonic() >= until:
+                if error_number(error) != sqlite3.SQLITE_BUSY or monotonic() >= until:
                     raise
             else:
                 return

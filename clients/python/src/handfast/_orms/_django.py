@@ -7,8 +7,6 @@ Each call inside a savepoint registers an `on_commit` callback that does nothing
 that savepoint. Before the commit, the sends of the dropped calls are discarded. Any other call cannot be undone.
 """
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import sys
@@ -19,7 +17,7 @@ from typing import TYPE_CHECKING, Any
 from django import db
 from django.db import transaction
 
-from .._databases._branch import Branch, Joining, join
+from .._databases._branch import Branch, Joining
 from .._io import Blocking, on_error, run
 from .._sends import Sends
 from ..errors import HandfastError, JoinError, RequestError, RolledBack
@@ -88,7 +86,7 @@ class Django(Orm):
 
     async def _join_driver(self, joining: Joining, *, may_adopt: bool) -> Branch:
         connection, driver = self._connection, self._connection.connection
-        branch = self._branch = await join(joining, driver, may_adopt=may_adopt)
+        branch = self._branch = await Branch(joining, driver).join(may_adopt=may_adopt)
         branch.is_disowned = lambda: connection.connection is not driver or connection.closed_in_transaction
         return branch
 

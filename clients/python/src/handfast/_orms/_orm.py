@@ -4,8 +4,6 @@ An ORM buffers changes, keeps its own record of the transaction, and commits, ro
 their pool by itself. The branch runs on the driver's connection underneath, and this object keeps the ORM in step.
 """
 
-from __future__ import annotations
-
 import contextlib
 import sys
 from abc import ABC, abstractmethod
@@ -24,7 +22,7 @@ if TYPE_CHECKING:
 SQLALCHEMY = ("Session", "AsyncSession", "Connection", "AsyncConnection", "scoped_session", "async_scoped_session")
 DJANGO = ("ConnectionProxy", "BaseDatabaseWrapper")
 
-ONLY_ADAPTER_COMMITS = "a handler cannot commit inside within; leave that to its adapter, and flush to write"
+ONLY_ADAPTER_COMMITS = "a handler cannot commit or roll back in within; leave that to its adapter, and flush to write"
 
 PREPARED = "SELECT 1 FROM pg_catalog.pg_prepared_xacts WHERE gid = {}"
 # Most users of MySQL may not list prepared transactions. This fails while one holds its marker row (P50).
@@ -95,10 +93,25 @@ def orm_of(connection: object, work: Work) -> Orm | None:
     return None
 
 
+def connection_of(owner: Any) -> Any:
+    """The driver's connection that `owner` is, or that it uses as a cursor or an ORM. Of a session it is unknown."""
+    if is_of(owner, ["sqlalchemy"]):
+        is_open = is_of(owner, ["sqlalchemy"], "Connection") and not owner.invalidated and not owner.closed
+        return owner.connection.driver_connection if is_open else None
+    return owner.connection() if is_of(owner, ["peewee"], "Database") else getattr(owner, "connection", owner)
+
+
+def is_same(*connections: object) -> bool:
+    """Looks behind the wrappers of asyncpg's pool, aiosqlite and MySQL Connector."""
+    first, second = (getattr(each, "_con", getattr(each, "_connection", each)) for each in connections)
+    return first == second
+
+
 @contextlib.contextmanager
 def following_orm(execute: object, work: Work) -> Iterator[None]:
     """Encloses the opening SQL of `within`, and adds the ORM that has run it to the transaction."""
     cursor: Any = getattr(execute, "__self__", None)
+    work.connection = connection_of(cursor)
     if is_of(cursor, ["django"], "CursorWrapper") and cursor.db.in_atomic_block:
         from ._django import Within
 
@@ -109,7 +122,10 @@ def following_orm(execute: object, work: Work) -> Iterator[None]:
         from ._sqlalchemy_sessions import Sessions, noting_connections
 
         with noting_connections() as used:
-            yield
+            try:
+                yield
+            finally:
+                work.connection = connection_of(used[-1]) if used else work.connection
         if used:
             work.state.orms.append(sessions := Sessions(used[-1]))
             work.within.execute_after_failure = sessions.execute

@@ -5,8 +5,6 @@ takes another for the next statement. So the branch ends at SQLAlchemy's events 
 driver is called, and every later statement is refused until the Handfast transaction has ended.
 """
 
-from __future__ import annotations
-
 import contextlib
 import weakref
 from collections.abc import Callable
@@ -15,7 +13,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from sqlalchemy import Connection, TwoPhaseTransaction, event, exc, text
 from sqlalchemy.orm import Session
 
-from .._databases._branch import Branch, Joining, join
+from .._databases._branch import Branch, Joining
 from .._databases._facts import is_of
 from .._io import Blocking, run
 from ..errors import EndedByProgram, JoinError, RolledBack
@@ -64,7 +62,7 @@ class Sqlalchemy(Orm):
         self._dbapi: Any = connection.connection.dbapi_connection
         try:
             await self._call(self._begin)
-            self._branch = await join(joining, connection.connection.driver_connection, may_adopt=True)
+            self._branch = await Branch(joining, connection.connection.driver_connection).join(may_adopt=True)
         except GeneratorExit:
             raise
         except BaseException:

@@ -4,7 +4,6 @@ Otherwise their hooks would send too late, and their row locks would not order t
 """
 
 import contextlib
-import functools
 from collections.abc import Iterator
 from contextvars import ContextVar
 
@@ -12,25 +11,22 @@ from sqlalchemy import Connection, Engine, event
 from sqlalchemy.orm.session import _sessions
 from sqlalchemy.util import greenlet_spawn
 
+from .._databases._mysql import COMMITS
 from ..errors import EndedByProgram
 from ._orm import ONLY_ADAPTER_COMMITS, Orm
 
 _used: ContextVar[list[Connection] | None] = ContextVar("used", default=None)
 
 
-@functools.cache
-def _listen() -> None:
-    def note(connection: Connection, *_: object) -> None:
-        if (used := _used.get()) is not None:
-            used.append(connection)
-
-    event.listen(Engine, "before_cursor_execute", note)
+@event.listens_for(Engine, "before_cursor_execute")
+def _note(connection: Connection, *_: object) -> None:
+    if (used := _used.get()) is not None:
+        used.append(connection)
 
 
 @contextlib.contextmanager
 def noting_connections() -> Iterator[list[Connection]]:
     """Lists the connection of each statement in the block. The SQL function of `within` may hide which it uses."""
-    _listen()
     used: list[Connection] = []
     with _used.set(used):
         yield used
@@ -51,10 +47,14 @@ def _retire(connection: Connection) -> None:
         connection.connection.invalidate(soft=True)
 
 
-def _refuse_commit(connection: Connection) -> None:
-    _retire(connection)
-    connection.connection.rollback()  # After the exception, SQLAlchemy no longer rolls the driver back.
-    raise EndedByProgram(ONLY_ADAPTER_COMMITS)
+def _refuse_commit(connection: Connection, _cursor: object = None, sql: str = "COMMIT", *_: object) -> None:
+    if COMMITS.fullmatch(sql.encode(errors="replace")):
+        _retire(connection)
+        connection.connection.rollback()  # After the exception, SQLAlchemy no longer rolls the driver back.
+        raise EndedByProgram(ONLY_ADAPTER_COMMITS)
+
+
+GUARDS = ("commit", _refuse_commit), ("before_cursor_execute", _refuse_commit), ("rollback", _retire)
 
 
 class Sessions(Orm):
@@ -64,12 +64,12 @@ class Sessions(Orm):
         self._connection = connection
 
     def guard(self) -> None:
-        event.listen(self._connection, "commit", _refuse_commit)
-        event.listen(self._connection, "rollback", _retire)
+        for name, listener in GUARDS:
+            event.listen(self._connection, name, listener)
 
     def unguard(self) -> None:
-        event.remove(self._connection, "commit", _refuse_commit)
-        event.remove(self._connection, "rollback", _retire)
+        for name, listener in GUARDS:
+            event.remove(self._connection, name, listener)
 
     async def flush(self) -> None:
         if self._connection.dialect.is_async:

@@ -8,32 +8,28 @@ statements begin none where that is possible, and otherwise make it fail. psycop
 transaction, and commit none of its later `transaction()` blocks.
 """
 
-import asyncio
 import contextlib
 import hashlib
-import inspect
 import itertools
 import secrets
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator
 from typing import Any
 
 from .. import _wire as wire
 from .._commit._ending import ASKED_FOR
 from .._connection._session import Server, Session
+from .._databases._branch import Run
 from .._databases._facts import causes, is_answered, is_of
-from .._io import Io
 from ..errors import EndedByProgram, JoinError, Refused, RequestError
-from ._following import Execute, run_sql
 from ._savepoints import Savepoint
 
 KEY = "X'" + "00" * 24 + "{token}'"
 ROW = f"(gtrid, outcome) VALUES ({KEY}, 'committed')"
-SET_ROW = f"INSERT INTO handfast_outcome {ROW}"
 SAVEPOINT = "SAVEPOINT handfast_{token}"
 # The default anchor. Only MariaDB and MySQL run a comment that starts with `!`, and only PostgreSQL nests comments.
 SET = (
-    f"/*! {SAVEPOINT} -- */ /* /* */ {SET_ROW} -- */ "
+    f"/*! {SAVEPOINT} -- */ /* /* */ INSERT INTO handfast_outcome {ROW} -- */ "
     "DECLARE handfast_anchor_{slot} CURSOR WITH HOLD FOR "
     "SELECT pg_catalog.current_setting('commit before Handfast has prepared, commit only after within')\n/*! */"
 )
@@ -41,6 +37,8 @@ CLOSE = "CLOSE handfast_anchor_{slot}"
 # Spares the connection's next transaction, but needs PL/pgSQL. Elsewhere it is a harmless syntax error.
 CLOSE_OR = f"DO U&'BEGIN EXECUTE ''{CLOSE}''!003B EXCEPTION WHEN invalid_cursor_name THEN {{}}END' UESCAPE '!'"
 CLOSE_IF_OPEN = CLOSE_OR.replace("{}", "")
+# What `execute` of asyncpg returns for the anchor.
+ASYNCPG_RESULT = "DECLARE CURSOR"
 
 OVERTAKEN = "the transaction of within has ended, so roll back this connection"
 # These fail a transaction at PostgreSQL that has neither the anchor nor a write, as the statement may have begun it.
@@ -54,9 +52,6 @@ SQLITE_CHECK = (
 SQLITE_OVERFLOW = "integer overflow"
 # sqlite3 begins a transaction for a statement that starts with INSERT, but not for one that starts with this.
 NO_BEGIN = "WITH handfast AS (SELECT 1) "
-
-# MySQL's error for a SAVEPOINT in a prepared statement.
-MYSQL_UNPREPARABLE = 1295
 
 POSTGRES, MYSQL, SQLITE, ODBC = "postgres-marker", "mysql-marker", "sqlite-marker", "odbc-marker"
 
@@ -73,13 +68,10 @@ class Anchors:
         # The resources that the list has lacked at their enlist, such as a PostgreSQL without PL/pgSQL.
         self.unlisted: set[str] = set()
 
-    def __reduce__(self) -> tuple[object, ...]:
-        return Anchors, (self.server,)
-
     @contextlib.asynccontextmanager
     async def taken(self, name: str) -> AsyncIterator[Anchor]:
         """Gives an anchor for one call of `within`, without yielding to another task."""
-        token = _new_token()
+        token = f"{time.time_ns() // 1_000_000:016x}{secrets.token_hex(8)}"
         slot = next(slot for slot in itertools.count(1) if _slots.setdefault(slot, token) is token)
         anchor = Anchor(self, name, wire.Anchor(slot, token))
         try:
@@ -106,7 +98,7 @@ class Anchors:
 class Anchor:
     """The anchor of one call."""
 
-    _execute: Callable[[str], Awaitable[object]]
+    _run: Run
     _outer: BaseException | None
 
     def __init__(self, anchors: Anchors, name: str, values: wire.Anchor) -> None:
@@ -114,77 +106,54 @@ class Anchor:
         self.listed = anchors.find(name)
         self._failure: Exception | None = None
         self._resource = wire.Resource()
-        # The check that precedes each insert at SQLite.
-        self._checks: dict[str, str] = {}
-        self._psycopg: Any = None
-        self._aiosqlite: Any = None
+        # What the function has returned for the anchor's statement.
+        self._cursor: Any = None
         self.savepoint = Savepoint()
-        # Whether the default anchor is a row at MySQL.
-        self._is_row = False
-        # Whether a statement may begin a transaction. asyncpg begins none, and psycopg says when it would.
-        self._may_begin = True
         self.is_overtaken = False
         """A statement has found that the anchor's transaction has ended."""
 
-    async def set(self, io: Io, execute: Execute, outer: BaseException | None) -> None:
+    async def set(self, run: Run, outer: BaseException | None) -> None:
         """A failure of the default anchor is kept until the kind of the database is known."""
-        may_queue = False
-
-        def start(sql: str) -> object:
-            nonlocal may_queue
-            result = execute(sql)
-            may_queue = inspect.isawaitable(result)
-            if inspect.iscoroutine(result) and result.cr_frame:
-                package = result.cr_frame.f_globals.get("__package__")
-                # Another function may wait before it queues its statement, which `_run_unless_idle` cannot allow for.
-                self._may_begin = package not in ("psycopg", "asyncpg")
-                may_queue = not str(package).startswith("mysql.connector")
-            return result
-
-        self._execute, self._outer = lambda sql: run_sql(io, execute, [sql]), outer
+        self._run, self._outer = run, outer
         if not self.listed:
             self.savepoint.enter()
         try:
-            try:
-                cursor: Any = await run_sql(io, start, [self._fill(self.listed.set if self.listed else SET)])
-            except Exception as error:
-                # Without a queue, no rollback comes between these two statements.
-                self._is_row = not may_queue and getattr(error, "errno", None) == MYSQL_UNPREPARABLE
-                if not self._is_row:
-                    raise
-                cursor = await self._execute(self._fill(SET_ROW))
+            self._cursor = await run([self._fill(self.listed.set if self.listed else SET)])
         except Exception as error:
             if self.listed:
                 raise
             self._failure = error
-            return
-        if is_of(cursor, ("psycopg",), "AsyncCursor"):
-            self._psycopg = cursor.connection
-        if is_of(cursor, ("aiosqlite",), "Cursor") and hasattr(cursor, "_execute"):
-            self._aiosqlite = cursor
+
+    @property
+    def _may_begin(self) -> bool:
+        """Whether a statement may begin a transaction. asyncpg begins none, and psycopg says when it would."""
+        return self._cursor != ASYNCPG_RESULT and not is_of(self._cursor, ["psycopg"], "AsyncCursor")
 
     async def open(self, sql: list[str]) -> None:
-        """Runs the server's opening SQL. It raises the failure of the default anchor, unless that was harmless."""
+        """Runs the server's opening SQL. It raises the failure of the default anchor."""
         kind = self._resource.kind
         if kind == ODBC and not self.listed:
             # The default anchor has failed, or is one that the server does not look for.
             await self.unset()
             problem = f"the client did not know the ODBC resource {self._name} yet, so nothing was sent"
             raise JoinError(f"{problem}; roll back and try again, or await connect() first", is_retryable=True)
-        if self._failure and kind in (POSTGRES, MYSQL, SQLITE):
+        if self._failure:
             raise self._failure
-        if kind == MYSQL and not self.listed and not self._is_row:
+        if kind == MYSQL and not self.listed:
             await self._replace_savepoint()
         self.savepoint.leave()
-        for statement in self._opening(sql):
+        if kind == POSTGRES and self._may_begin:
+            # A check of its own would come too late, after another task has taken the transaction for an outer one.
+            sql = [f"WITH handfast AS ({sql[0]}) {self._fill(POSTGRES_CHECK)}", *sql[1:]]
+        for statement in sql:
             await self.run(statement)
 
     async def _replace_savepoint(self) -> None:
         """If the savepoint is still there behind the row, the row is in the transaction of the call."""
-        await self._execute(self._fill(f"INSERT INTO {self._resource.schema}.handfast_outcome {ROW}"))
+        await self._run([self._fill(f"INSERT INTO {self._resource.schema}.handfast_outcome {ROW}")])
         await self.savepoint.wait_for_turn()
         try:
-            await self._execute(self._fill(f"RELEASE {SAVEPOINT}"))
+            await self._run([self._fill(f"RELEASE {SAVEPOINT}")])
         except Exception as error:
             if not any(map(is_answered, causes(error, self._outer))):
                 raise
@@ -199,12 +168,12 @@ class Anchor:
         if self.is_overtaken:
             return
         try:
-            if self._psycopg:
-                await self._run_unless_idle(sql)
-            elif self._aiosqlite and sql in self._checks:
-                await self._aiosqlite._execute(self._run_checked, sql)
+            if is_of(self._cursor, ["psycopg"], "AsyncCursor"):
+                await self._run_unless_idle(self._cursor.connection, sql)
+            elif self._resource.kind == SQLITE and sql.startswith("INSERT"):
+                await self._run_checked([self._fill(SQLITE_CHECK), NO_BEGIN + sql])
             else:
-                await self._execute(sql)
+                await self._run([sql])
         except Exception as error:
             texts = [str(cause) for cause in causes(error, self._outer)]
             # An error can quote its statement, but only PostgreSQL's answer has the double quotes.
@@ -212,55 +181,30 @@ class Anchor:
             if not self.is_overtaken or self._resource.kind == SQLITE:
                 raise
 
-    def _run_checked(self, insert: str) -> None:
-        """Runs on the thread of aiosqlite, so that no rollback comes between the check and the insert.
+    async def _run_checked(self, statements: list[str]) -> None:
+        """An insert takes the write lock before it evaluates any condition of its own, so a check precedes it."""
+        if is_of(self._cursor, ["aiosqlite"], "Cursor"):  # In one job of its thread, no rollback comes between them.
+            await self._cursor._execute(lambda: [self._cursor.connection.execute(each) for each in statements])
+        else:
+            await self._run(statements)
 
-        An insert takes the write lock before it evaluates any condition of its own.
-        """
-        for sql in (self._checks[insert], insert):
-            self._aiosqlite.connection.execute(sql)
-
-    async def _run_unless_idle(self, sql: str) -> None:
-        """The test queues for psycopg's lock just ahead of the statement, so no rollback comes between them."""
-
-        async def test() -> None:
-            async with self._psycopg.lock:
-                self.is_overtaken = self._psycopg.info.transaction_status.name == "IDLE"
-                if self.is_overtaken:
-                    for task in tasks[1:]:
-                        task.cancel()
-
-        async def run() -> None:
+    async def _run_unless_idle(self, connection: Any, sql: str) -> None:
+        """Under psycopg's lock, no rollback comes between the test and the statement."""
+        async with connection.lock:
+            self.is_overtaken = connection.info.transaction_status.name == "IDLE"
             if not self.is_overtaken:
-                await self._execute(sql)
-
-        tasks: list[asyncio.Future[None]] = []
-        tasks += [asyncio.ensure_future(test()), asyncio.ensure_future(run())]
-        for result in await asyncio.gather(*tasks, return_exceptions=True):
-            if isinstance(result, BaseException) and not self.is_overtaken:
-                raise result
+                await connection.wait(connection._exec_command(sql))
 
     async def values_for(self, session: Session) -> wire.Anchor:
         """Returns what the enlist names, after fetching the list if that may have the resource by now."""
-        anchors = self._anchors
-        if not anchors.find(self._name) and self._name not in anchors.unlisted:
-            await anchors.load(session)
+        if not self._anchors.find(self._name) and self._name not in self._anchors.unlisted:
+            await self._anchors.load(session)
         return self._values
 
     def note_enlisted(self, resource: wire.Resource) -> None:
         self._resource = resource
         if resource.kind != ODBC and not self._anchors.find(self._name):
             self._anchors.unlisted.add(self._name)
-
-    def _opening(self, sql: list[str]) -> list[str]:
-        kind = self._resource.kind
-        found = self._anchors.find(self._name)
-        if self._failure and found:
-            return [self._fill(found.set), *sql]
-        if kind == POSTGRES and self._may_begin:
-            # A check of its own would come too late, after another task has taken the transaction for an outer one.
-            return [f"WITH handfast AS ({sql[0]}) {self._fill(POSTGRES_CHECK)}", *sql[1:]]
-        return self._at_sqlite(sql) if kind == SQLITE else sql
 
     def closing(self, sql: list[str]) -> list[str]:
         """The server's closing SQL needs PL/pgSQL, which a PostgreSQL that is not listed may lack."""
@@ -269,7 +213,7 @@ class Anchor:
             return [self._fill(CLOSE)]
         if kind == POSTGRES and self._may_begin:
             return [self._fill(CLOSE_OR_FAIL)]
-        return self._at_sqlite(sql) if kind == SQLITE else sql
+        return sql
 
     def probe(self, sql: str) -> str:
         is_checked = self._resource.kind == POSTGRES and self._may_begin
@@ -284,14 +228,5 @@ class Anchor:
             with contextlib.suppress(Exception):
                 await self.run(self._fill(template))
 
-    def _at_sqlite(self, inserts: list[str]) -> list[str]:
-        check, inserts = self._fill(SQLITE_CHECK), [NO_BEGIN + insert for insert in inserts]
-        self._checks.update(dict.fromkeys(inserts, check))
-        return inserts if self._aiosqlite else [check, *inserts]
-
     def _fill(self, template: str) -> str:
         return template.replace("{slot}", str(self._values.slot)).replace("{token}", self._values.token)
-
-
-def _new_token() -> str:
-    return f"{time.time_ns() // 1_000_000:016x}{secrets.token_hex(8)}"

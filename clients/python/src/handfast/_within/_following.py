@@ -7,7 +7,6 @@ commit. From then on the server follows the marker row, so both a report and a r
 import contextlib
 import inspect
 from collections.abc import Awaitable, Callable, Sequence
-from typing import NamedTuple
 
 from .. import _wire as wire
 from .._commit._blame import HIDDEN, blame, blame_for_request
@@ -39,30 +38,20 @@ async def run_sql(io: Io, execute: Execute, statements: Sequence[str]) -> object
     return result
 
 
-class Postponed(NamedTuple):
-    """The rollback that a failed prepare leaves for the transaction's end, by when the database has rolled back."""
-
-    told: wire.Blame
-    is_for_all: bool = False
-
-
 class Following(Ending):
     _remedy = "commit and roll back only outside of within, and let errors of the database leave its block"
 
-    _is_preparing = _is_prepared = False
-    _postponed: Postponed | None = None
+    _is_prepared = False
+    # The blame that a failed prepare leaves for the transaction's end, by when the database has rolled back.
+    _postponed: wire.Blame | None = None
     # An interrupt of the prepare, which is raised after the probe.
     _interrupt: BaseException | None = None
 
     async def prepare(self, sends: list[wire.NewMessage]) -> list[str] | None:
         """Returns the closing SQL, or `None` if the server has found no open marker row."""
         assert self._session
-        self._is_preparing = True
-        try:
-            await self._reject_if_given_away()
-            await self._finish()
-        finally:
-            self._is_preparing = False
+        await self._reject_if_given_away()
+        await self._finish()
         self._request = wire.Commit(self._id, [branch.name for branch in self._branches], sends)
         self._follows_marker = True
         answer: wire.Go | wire.TransactionOutcome
@@ -75,7 +64,7 @@ class Following(Ending):
             self._follows_marker = False
             if code == wire.Refusal.MARKER_ABSENT:
                 return None
-            self._postponed = Postponed(blame_for_request(error))
+            self._postponed = blame_for_request(error)
             raise RolledBack(f"rolled back: {error}", self._id, is_retryable=error.is_retryable) from error
         except BaseException as interrupt:
             if not await self._settle_prepare(interrupt):
@@ -99,7 +88,7 @@ class Following(Ending):
         """
         assert self._session
         assert self._request
-        self._postponed = Postponed(blame("the prepare was given up before it was answered", wire.Blame.OUTAGE))
+        self._postponed = blame("the prepare was given up before it was answered", wire.Blame.OUTAGE)
         await clean_up(self._server.io, interrupt, self._session.settle())
         answer = self._session.late_answer(self._request)
         if answer is not None:
@@ -123,7 +112,6 @@ class Following(Ending):
             raise
         except RolledBack:
             self._postponed = postponed
-        self._is_prepared = False
 
     async def close_database(
         self, execute: Execute, sql: list[str] | None, probe: str, *, is_odbc: bool, needs_closing: bool
@@ -151,15 +139,14 @@ class Following(Ending):
                 if any(sqlstate(cause).startswith(CONSTRAINT_VIOLATED) for cause in found):
                     raise self.reject_at_end() from error
             raise await self._marker_is_gone(execute, probe, error) from error
-        self._is_prepared = True
 
-    async def lift_guards(self, execute: Execute, sql: list[str]) -> None:
-        """Runs the script's `commit` after the closing SQL of a worker."""
+    async def confirm(self, execute: Execute, sql: list[str]) -> None:
+        """Follows the closing SQL. In a worker, `sql` lifts the script's guards."""
         try:
             await run_sql(self._server.io, execute, sql)
         except Exception as error:
-            self._is_prepared = False
             raise await self._fail_at_end(error) from error
+        self._is_prepared = True
 
     async def _marker_is_gone(self, execute: Execute, probe: str, cause: Exception | None = None) -> RolledBack:
         """If the connection still works, the statements since the rollback may have committed one by one."""
@@ -175,14 +162,13 @@ class Following(Ending):
     async def _fail_at_end(self, error: Exception, cause: Exception | None = None) -> RolledBack:
         text, detail = "the database's transaction has failed", str(cause or error) or type(cause or error).__name__
         told = blame(f"{text}: {HIDDEN if self._state.held.has_ciphertext else detail}", wire.Blame.UNKNOWN)
-        told.causes = self._describe(error)
-        self._postponed = Postponed(told)
+        told.causes, self._postponed = self._describe(error), told
         verdict = await self._state.classify(told.causes)
         return RolledBack(f"rolled back: {text}: {detail}", self._id, is_retryable=verdict.retryable)
 
     def reject_at_end(self) -> RolledBack:
         ended = self._ended_by_program("rolled back inside within, or did not run its SQL")
-        self._postponed = Postponed(blame(ended, wire.Blame.REJECT), is_for_all=True)
+        self._postponed = blame(ended, wire.Blame.REJECT)
         return ended
 
     async def _commit(self, sends: list[wire.NewMessage]) -> None:
@@ -213,10 +199,10 @@ class Following(Ending):
         return super()._is_final(outcome) or isinstance(outcome, DatabaseOpen)
 
     async def _tell_rollback(self, told: wire.Blame, reason: str, *, is_for_all: bool = False) -> None:
-        if self._is_preparing:
-            self._postponed = Postponed(told, is_for_all)
+        if not self._state.is_over:
+            self._postponed = told
             return
         names_message = told.kind in (wire.Blame.MESSAGE, wire.Blame.REJECT) or told.retry_after_ms is not None
-        if self._postponed and (self._postponed.is_for_all or not names_message):
-            told, is_for_all = self._postponed
+        if self._postponed and (self._postponed.kind == wire.Blame.REJECT or not names_message):
+            told, is_for_all = self._postponed, self._postponed.kind == wire.Blame.REJECT
         await super()._tell_rollback(told, reason, is_for_all=is_for_all)

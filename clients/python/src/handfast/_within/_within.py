@@ -2,11 +2,13 @@
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Iterator
+import functools
+from collections.abc import Iterator
 
 from .. import _wire as wire
 from .._commit._joins import Joins
 from .._commit._state import Phase, State, ended_early
+from .._databases._branch import opening, run_each, undo
 from .._databases._facts import causes, is_outage
 from ..errors import EndedByProgram, JoinError, Refused, RolledBack
 from ._anchors import MYSQL, ODBC, Anchor
@@ -14,6 +16,8 @@ from ._following import Execute, Following, run_sql
 
 # MariaDB and MySQL refuse this in a transaction, which stays intact. Outside of one it changes nothing for a writer.
 OUTSIDE_ONLY = "SET TRANSACTION READ WRITE"
+
+REMEDY = "the function of within must run its SQL in an open transaction at the registered database"
 
 
 class Within:
@@ -27,6 +31,8 @@ class Within:
         """The ending that has begun when the transaction has left the block."""
         self.is_guarded = False
         """A worker's adapter owns the database's transaction, so the script may limit it and end its session."""
+        self.was_closed = False
+        """The handler has closed the adapter's connection."""
         self.execute_after_failure: Execute | None = None
         """It bypasses an ORM that would refuse statements until its rollback."""
         self._script = wire.Script()
@@ -54,10 +60,10 @@ class Within:
 
     async def enter(self, name: str, execute: Execute, anchor: Anchor | None) -> None:
         """Enlists the database and runs the opening SQL, outside of a turn because the hooks of an ORM may send."""
-        state, io = self._state, self._state.server.io
+        state, run = self._state, functools.partial(run_sql, self._state.server.io, execute)
         if anchor:
-            async with self._opening(name):
-                await anchor.set(io, execute, state.outer)
+            async with opening(state, name, REMEDY):
+                await anchor.set(run, state.outer)
         try:
             sql = await self._enlist(name, anchor)
         except Exception, asyncio.CancelledError:
@@ -65,9 +71,9 @@ class Within:
                 await anchor.unset()
             raise
         try:
-            await self._run_each(execute, self._script.settings)
-            async with self._opening(name):
-                await (anchor.open(sql) if anchor else run_sql(io, execute, sql))
+            await run_each(run, self._script.settings)
+            async with opening(state, name, REMEDY):
+                await (anchor.open(sql) if anchor else run(sql))
         except JoinError:
             if not (anchor and anchor.is_overtaken):
                 raise
@@ -99,42 +105,14 @@ class Within:
                 anchor.note_enlisted(resource)
             return self.enlisted.sql
 
-    async def _run_each(self, execute: Execute, statements: list[str]) -> list[Exception]:
-        """Goes on after errors, and returns them."""
-        errors = []
-        for statement in statements:
-            try:
-                await run_sql(self._state.server.io, execute, [statement])
-            except Exception as error:
-                errors.append(error)
-        return errors
-
     async def undo(self, execute: Execute, *, is_in_use: bool) -> None:
         """Follows a failure in a worker, ahead of the adapter's rollback. `is_in_use`: the handler may still write."""
-        script, self._script, execute = self._script, wire.Script(), self.execute_after_failure or execute
-        for error in [] if is_in_use else await self._run_each(execute, script.undo):
-            self._state.undo_errors += self._state.describe(
-                error, wire.DatabaseError.ROLL_BACK, self._joins.within or ""
-            )
-        if is_in_use or await self._run_each(execute, script.roll_back):
-            await self._run_each(execute, script.abort)
-
-    @contextlib.asynccontextmanager
-    async def _opening(self, name: str) -> AsyncIterator[None]:
-        """Turns a failure of the opening SQL into a `JoinError`."""
-        try:
-            yield
-        except JoinError:
-            raise
-        except Exception as error:
-            verdict = await self._state.classify(self._state.describe(error, wire.DatabaseError.OPEN, name))
-            remedy = (
-                "" if verdict.retryable else "execute must run it in an open transaction at the registered database"
-            )
-            text = "; ".join(
-                filter(None, [f"within could not run its SQL at {name}: {error}", verdict.advice or remedy])
-            )
-            raise JoinError(text, is_retryable=verdict.retryable) from error
+        run = functools.partial(run_sql, self._state.server.io, self.execute_after_failure or execute)
+        script, self._script = self._script, wire.Script()
+        if not is_in_use:
+            await undo(self._state, self._joins.within or "", run, script)
+        if is_in_use or await run_each(run, script.roll_back):
+            await run_each(run, script.abort)
 
     def fail(self, error: BaseException) -> None:
         state = self._state
@@ -172,7 +150,7 @@ class Within:
             await ending.reject_if_gone(closing)
             raise failure
         await closing
-        await ending.lift_guards(execute, self._script.commit)
+        await ending.confirm(execute, self._script.commit)
 
     async def check(self, execute: Execute, error: Exception) -> None:
         """Looks at an exception of the block, before the framework rolls back.
@@ -184,11 +162,8 @@ class Within:
         failures = [each for each in causes(error, state.outer) if isinstance(each, (EndedByProgram, JoinError))]
         if self.kind != MYSQL or not state.is_active() or all(each.is_retryable for each in failures):
             return
-        try:
-            await run_sql(state.server.io, execute, [OUTSIDE_ONLY])
-        except Exception:
-            return
-        raise self._follow().reject_at_end() from error
+        if not await run_each(functools.partial(run_sql, state.server.io, execute), [OUTSIDE_ONLY]):
+            raise self._follow().reject_at_end() from error
 
     def _follow(self) -> Following:
         self._state.advance(Phase.PREPARED)

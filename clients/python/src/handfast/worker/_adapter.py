@@ -2,18 +2,52 @@
 
 import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
-from typing import Any
+from types import MethodType
+from typing import Any, NoReturn, Self
 
 from .._asyncio import AsyncTransaction
 from .._blocking import Transaction
 from .._databases._driver import Driver, find_driver
 from .._databases._facts import is_of
 from .._io import clean_up, run
-from .._orms._orm import ONLY_ADAPTER_COMMITS, Orm
+from .._orms._orm import ONLY_ADAPTER_COMMITS, Orm, connection_of
 from .._within._following import Execute
+from .._work import handled
 from ..errors import EndedByProgram, JoinError
 from ._handler import Adapter
 from ._work import HandlerWork
+
+
+class WithoutCommit:
+    """Stands for a connection of psycopg2 or pyodbc, or a cursor of the latter, whose methods cannot be replaced."""
+
+    _target: Any
+
+    def __init__(self, target: object, refuse: Callable[[], NoReturn]) -> None:
+        vars(self).update(_target=target, commit=refuse)
+
+    def __getattr__(self, name: str) -> Any:
+        found = getattr(self._target, name)
+        if name in ("cursor", "execute") and is_of(self._target, ["pyodbc"]):
+            return MethodType(lambda _, *arguments: WithoutCommit(found(*arguments), self.commit), self._target)
+        return found
+
+    def __setattr__(self, name: str, value: object) -> None:
+        setattr(self._target, name, value)
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> object:
+        return next(self._target)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, failure: object, *_: object) -> None:
+        """The block of a cursor has no other effect than the commit, which is left out."""
+        if not is_of(self._target, ["pyodbc"], "Cursor"):
+            (self.rollback if failure else self.commit)()
 
 
 class AdapterCall:
@@ -23,7 +57,7 @@ class AdapterCall:
         self._work, work.within.is_guarded = work, True
         self._resource = resource
         self._handle = handle
-        self._has_started = self._is_ended_by_handler = False
+        self._has_started = self._is_ended_by_handler = self._was_refused = False
         self._error: Exception | None = None
 
     async def run(
@@ -43,8 +77,9 @@ class AdapterCall:
 
     def _callback(self, tx: Transaction | AsyncTransaction) -> Callable[[Any, Execute], Any]:
         async def call(db: object, execute: Execute) -> None:
-            with self._guarded(execute):
-                await self._handle(db)
+            with self._guarded(getattr(execute, "__self__", db)):
+                is_in_c = is_of(db, ["psycopg2", "pyodbc"], "connection", "Connection", "Cursor")
+                await self._handle(WithoutCommit(db, self._refuse) if is_in_c else db)
             # After `tx.reject()`, `within` raises only to make the ORM roll back.
             self._is_ended_by_handler = tx.outcome is not None
 
@@ -66,26 +101,51 @@ class AdapterCall:
 
         return async_callback
 
+    def _refuse(self) -> NoReturn:
+        self._was_refused = True
+        raise EndedByProgram(ONLY_ADAPTER_COMMITS, self._work.id)
+
     @contextlib.contextmanager
-    def _guarded(self, execute: Execute) -> Iterator[None]:
-        """Has the ORM refuse the handler's commit, or else the driver if `execute` is a method of one."""
-        work, owner = self._work, getattr(execute, "__self__", None)
-        connection = None if is_of(owner, ["sqlalchemy"]) else getattr(owner, "connection", owner)
-        driver = find_driver(work.state.server.io, work.within.kind, connection)
-        work.adapter_driver = driver
+    def _without_commit(self, connection: Any) -> Iterator[None]:
+        """Replaces that method for any driver that is written in Python. Other threads may share the object."""
+
+        def commit(*arguments: object, **options: object) -> object:
+            handler, _ = handled.get() or (None, None)
+            return self._refuse() if handler is self._work else original(connection, *arguments, **options)
+
+        original: Any = getattr(type(connection), "commit", None)
+        own = getattr(connection, "__dict__", {}) if original else {}
+        own.setdefault("commit", commit)
+        try:
+            yield
+        finally:
+            if own.get("commit") is commit:
+                del own["commit"]
+
+    @contextlib.contextmanager
+    def _guarded(self, owner: object) -> Iterator[None]:
+        """Has the ORM and the driver refuse the handler's commit, which fails the handler even if it goes on."""
+        # SQLAlchemy may return its connection to a pool at any time, so that gets no guard.
+        work, connection = self._work, None if is_of(owner, ["sqlalchemy"]) else connection_of(owner)
+        work.connection = connection if work.connection is None else work.connection
+        driver = work.adapter_driver = find_driver(work.state.server.io, work.within.kind, connection)
         guards: list[Orm | Driver] = [*work.state.orms, *([driver] if driver else [])]
         try:
-            for each in guards:
-                each.guard()
-            yield
+            with contextlib.ExitStack() as stack:
+                stack.enter_context(self._without_commit(None if driver else connection))
+                for each in guards:
+                    each.guard()
+                    stack.callback(each.unguard)
+                yield
         except Exception as error:
+            work.within.was_closed = bool(driver and driver.is_closed_by_program())
             if driver and driver.has_refused(error):
                 raise EndedByProgram(ONLY_ADAPTER_COMMITS, work.id) from error
             raise
         finally:
             work.adapter_driver = None
-            for each in guards:
-                each.unguard()
+        if self._was_refused or (driver and driver.was_refused):
+            self._refuse()
 
     @contextlib.asynccontextmanager
     async def _watched(self, execute: Execute) -> AsyncIterator[None]:

@@ -47,6 +47,7 @@ WAIT_AFTER_DELAY = 5.0
 # How long after the transaction's timeout a handler is given up. By then the server has counted the timeout.
 GRACE = 1.0
 POLL = 0.05
+ORMS = ("sqlalchemy", "django")
 
 
 @dataclass
@@ -71,6 +72,8 @@ class Shared:
     unchained: set[Handler] = field(default_factory=set)
     """The handlers that have done something which rules out `prefetch`."""
     sizers: dict[Handler, Sizer] = field(default_factory=dict)
+    owners: dict[int, Consumer] = field(default_factory=dict)
+    """The consumer of each connection of `join`, by the connection's `id`."""
 
 
 class Consumer(ABC):
@@ -470,12 +473,17 @@ class Consumer(ABC):
         for name, connect in self.handler.join.items():
             if name not in self._connections:
                 self.deadline = monotonic() + self.handler.timeout + GRACE
-                self._connections[name] = await self._result(connect())
+                connection = await self._result(connect())
                 self.deadline = float("inf")
+                # The proxy of an ORM has another connection in each thread.
+                if self._shared.owners.setdefault(id(connection), self) is not self and not is_of(connection, ORMS):
+                    raise JoinError(f"join[{name!r}] has returned a connection that is in use; open one for each call")
+                self._connections[name] = connection
 
     async def _disconnect(self, is_meant: Callable[[Any], bool] = lambda _: True) -> None:
         for name in [name for name, connection in self._connections.items() if is_meant(connection)]:
             connection = self._connections.pop(name)
+            self._shared.owners.pop(id(connection), None)
             try:
                 pool = getattr(connection, "_pool", None) or getattr(self.handler.join[name], "__self__", None)
                 if getattr(pool, "close_returns", False):

@@ -16,8 +16,7 @@ def _open_connections() -> list[Any]:
     """Those of the current thread. There are none unless the application uses Django."""
     if "django.db" not in sys.modules or not sys.modules["django.conf"].settings.configured:
         return []
-    connections = sys.modules["django.db"].connections
-    made = connections.all(initialized_only=True) if sys.modules["django"].VERSION >= (4, 1) else connections.all()
+    made = sys.modules["django.db"].connections.all(initialized_only=True)
     return [each for each in made if each.connection is not None]
 
 

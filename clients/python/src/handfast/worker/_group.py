@@ -4,8 +4,6 @@ A group commits after all of its calls have returned. Otherwise it rolls back wi
 singly. To the server it is a batch.
 """
 
-from __future__ import annotations
-
 import functools
 import logging
 from collections.abc import Awaitable, Callable

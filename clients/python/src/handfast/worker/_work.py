@@ -18,6 +18,7 @@ from .._databases._branch import Branch
 from .._databases._driver import Driver
 from .._within._anchors import MYSQL, POSTGRES
 from .._work import Receive, Work, handled
+from ..errors import HandfastError
 from ..messages import Received
 from ._chain import Chain, Follower
 from ._depth import timeout_ahead
@@ -148,6 +149,10 @@ class HandlerWork(Work):
         return await super().export()
 
     async def commit(self) -> None:
+        if self.joins.branches and not self.state.is_over:
+            error = HandfastError("Handfast commits when the handler returns, so that none of its rows are left out")
+            self.state.fail("commit()", error)
+            raise error
         self._is_committed_by_handler = True
         await super().commit()
 
