@@ -29,7 +29,7 @@ from django.tasks.exceptions import InvalidTask, TaskResultDoesNotExist
 from django.test.utils import CaptureQueriesContext
 from django.utils import timezone, translation
 from private_servers import IS_NIGHTLY, Handfast, free_port
-from server_fixtures import Registered
+from server_fixtures import Proxies, Registered
 from stored import Database, eventually
 from tasks_shop import settings as project
 
@@ -53,7 +53,7 @@ django.setup()
 
 from tasks_shop.tasks import book, insert, order, order_async, script, scripted  # noqa: E402
 
-from handfast.django_tasks.models import OutboxRow, Result  # noqa: E402
+from handfast.django_tasks.models import Lease, OutboxRow, Result  # noqa: E402
 
 urlpatterns: list[object] = []
 
@@ -408,6 +408,33 @@ def test_a_timeout_does_not_repeat_a_task_with_one_attempt(
     assert len(script) == 1
 
 
+@pytest.mark.parametrize("shop", ["postgres", "mariadb"], indirect=True)
+def test_an_atomic_task_does_not_overlap_its_retry_after_its_timeout(
+    hf: handfast.Handfast, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("handfast.django_tasks._leases.WAITS_MAX", 10_000)
+    with options(TIMEOUT=2), blocked_task(hf):
+        eventually(lambda: not script or Lease.objects.filter(waits__gt=2))
+        assert len(script) == 1
+    assert (script, Lease.objects.count()) == ([], 0)
+
+
+def test_the_lease_of_an_atomic_task_that_has_crashed_expires(shop: Database) -> None:
+    result = book.enqueue("lamp")
+    Lease.objects.create(id=result.id)
+    with finished() as seen, running():
+        eventually(lambda: seen)
+    assert (summary(result), shop.bodies(), Lease.objects.count()) == (("SUCCESSFUL", 1, []), ["lamp"], 0)
+
+
+def test_an_atomic_task_adds_one_round_trip_to_a_join(shop: Database, proxies: Proxies) -> None:
+    proxy, results = proxies(shop.port), [book.enqueue(str(number), result="{ms}") for number in range(3)]
+    db.connection.settings_dict["PORT"] = proxy.port
+    work(*results)
+    marks = [index for index, request in enumerate(proxy.requests) if b"(gtrid, outcome)" in request]
+    assert (marks[-1] - marks[-2], results[0].return_value) == (5, "{ms}")  # Open, lock, the task, close, commit.
+
+
 def test_a_living_atomic_task_keeps_its_result_locked(server: Handfast, hf: handfast.Handfast) -> None:
     waiting = "select from pg_stat_activity where wait_event_type = 'Lock' and query like '%tasks_result%'"
     with blocked_task(hf), db.connection.cursor() as cursor:
@@ -601,17 +628,18 @@ def test_a_task_that_hangs_reads_as_failed(shop: Database, hf: handfast.Handfast
     assert (summary(result)[0], shop.bodies()) == ("FAILED", [])
 
 
-def test_a_task_cannot_close_its_connection(shop: Database, hf: handfast.Handfast) -> None:
+def test_a_task_cannot_close_or_roll_back_its_connection(shop: Database, hf: handfast.Handfast) -> None:
     def tidy_up(_: TaskContext) -> None:
         insert("lamp")
         db.close_old_connections()
 
     queue_with(hf, failures=1)
-    script[:] = [tidy_up, lambda _: db.connections.close_all()]
-    ignored, refused = scripted.enqueue(), scripted.enqueue()
+    script[:] = [tidy_up, lambda _: db.connections.close_all(), lambda _: transaction.set_rollback(True)]
+    ignored, refused, undone = (scripted.enqueue() for _ in script)
     work(ignored)
     assert (ignored.status, shop.bodies()) == ("SUCCESSFUL", ["lamp"])
-    assert summary(refused) == ("FAILED", 1, [transaction.TransactionManagementError])
+    assert summary(refused) == summary(undone) == ("FAILED", 1, [transaction.TransactionManagementError])
+    assert "inner atomic block" in undone.errors[0].traceback
 
 
 def test_a_language_and_a_time_zone_end_with_their_task() -> None:
@@ -767,11 +795,11 @@ def test_old_results_are_pruned_with_their_dead_letters(shop: Database, hf: hand
     _, failed = book.enqueue("finished"), book.enqueue("bad")
     work()
     book.using(run_after=timezone.now() + timedelta(days=1)).enqueue("later")
-    book.enqueue("waiting")
+    Lease.objects.create(id=book.enqueue("waiting").id)
     for flags, count in ([], 0), (["--days=0"], 2), (["--days=0", "--unfinished"], 1):
         assert call_command("handfast_prune", *flags) == f"Results deleted: {count}"
     work()
-    assert shop.bodies() == ["finished"]
+    assert (shop.bodies(), Lease.objects.count()) == (["finished"], 0)
     with pytest.raises(handfast.Refused):
         hf.dead_letter(failed.id)
 
@@ -914,7 +942,7 @@ def test_a_test_server_drains_the_outbox(tmp_path: Path) -> None:
 @EACH_DATABASE
 def test_the_migration_keeps_an_existing_outbox_and_its_rows(shop: Database) -> None:
     shop.run("insert into handfast_outbox (queue, body) values ('orders', 'lamp')")
-    for target in ("0001", "0003"):
+    for target in ("0001", "0004"):
         call_command("migrate", "handfast_tasks", target, verbosity=0)
         assert [each.body for each in OutboxRow.objects.all()] == ["lamp"]
     assert "CREATE TABLE" in call_command("sqlmigrate", "handfast_tasks", "0002")

@@ -1,7 +1,5 @@
 """The system checks of a backend."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 

@@ -1,6 +1,6 @@
 """Runs tasks as the handlers of a worker.
 
-The result decides whether a delivery runs its task. An atomic task locks it, and another task has a lease on it.
+The result decides whether a delivery runs its task. A running task has locked it, or has a lease on it.
 An atomic task's success is stored in the message's transaction, another task's before it, and a failure after it.
 """
 
@@ -24,6 +24,7 @@ from django.utils import timezone, translation
 from django.utils.json import normalize_json
 
 from .._blocking import Transaction
+from .._clock import monotonic
 from .._databases._facts import causes, is_of
 from ..django import outside_handler
 from ..errors import HandfastError
@@ -150,10 +151,29 @@ class Attempt:
         self._connection.on_commit(self._announce_end)
         earlier_callbacks = len(self._connection.run_on_commit)
         self._enter(self._row)
-        with self._rejecting_last(unless=(db.Error, HandfastError, RetryAfter)), _kept_open(self._connection):
+        if fault := self._tx._work.state.fault:  # The wait for the lock has outlasted the transaction.
+            raise fault.error
+        with (
+            self._rejecting_last(unless=(db.Error, HandfastError, RetryAfter)),
+            _kept_open(self._connection),
+            leases.held(self._connection, self._id, self._tx._work.state.deadline),
+        ):
             value = self._call_task(task)
         self._watch_callbacks(earlier_callbacks)
         self._succeed(value)
+        self._store_with_commit()
+
+    def _store_with_commit(self) -> None:
+        """Saves the round trip where it can. The later tasks of a group must see the result."""
+        if self._connection.needs_rollback:
+            problem = "the task has called set_rollback(True), or has caught an error of its database"
+            raise transaction.TransactionManagementError(f"{problem}; do that in an inner atomic block")
+        work = self._tx._work
+        branch = work.joins.branches[self._backend._options.resource]
+        if self._connection.vendor == "postgresql" and branch.is_last and not work.state.held.run_singly:
+            branch.last_writes.append(self._row.as_update(self._connection))
+        else:
+            self._row.store(self._using)
 
     def _run_in_autocommit(self, task: Task, max_attempts: float) -> None:
         """The result commits before the message, so that a task which has ended is not repeated if that is lost."""
@@ -174,6 +194,7 @@ class Attempt:
             with transaction.atomic(self._using, savepoint=False):
                 self._enter(self._lock() or self._row)
                 self._succeed(value)
+                self._row.store(self._using)
             self._is_over = True
             self._announce_end()
 
@@ -193,10 +214,12 @@ class Attempt:
 
     def _lock_if_runnable(self) -> bool:
         """Locks the result, and returns whether its task is to run. Postpones the message while another run lives."""
-        row = self._lock()
+        began, row = monotonic(), self._lock()
+        if monotonic() - began > leases.POLL:
+            row = self._lock()  # The statement has read the leases before its wait for the lock.
         if row is None or row.status == TaskResultStatus.SUCCESSFUL:
             self._is_over = True
-        elif self._is_leased_to_another(row):
+        elif row.has_lease_row or self._is_leased_to_another(row):
             self._is_waiting = True
             raise RetryAfter(leases.WAIT)
         return not self._is_over
@@ -272,7 +295,6 @@ class Attempt:
         row = self._row
         row.status, row.finished_at, row.return_value = TaskResultStatus.SUCCESSFUL.value, timezone.now(), value
         row.lease = None
-        row.store(self._using)
 
     def store_failure(self, error: Exception) -> None:
         """Without an outcome the task has failed its group, and fails again alone."""
@@ -287,6 +309,8 @@ class Attempt:
         with self._logging_loss():
             if self.renewal:
                 self._await_database()
+            if self._is_waiting:
+                leases.count_wait(self._using, self._id)
             with self._updating() as row:
                 if row and self._is_leased_to_another(row):
                     row.lease += self._is_waiting

@@ -1,4 +1,4 @@
-"""The table of results, and the outbox.
+"""The tables of results and leases, and the outbox.
 
 A task that succeeds at once costs one INSERT, one SELECT and one UPDATE. They are plain SQL, which takes a fraction of
 the ORM's time. JSON is stored as text, because the databases' own types refuse NUL and NaN, and reorder keys.
@@ -17,7 +17,7 @@ from ..messages import Message
 # A task can be retried for ever.
 ERRORS_MAX = 20
 
-OUTBOX, RESULTS = "handfast_outbox", "handfast_tasks_result"
+OUTBOX, RESULTS, LEASES = "handfast_outbox", "handfast_tasks_result", "handfast_tasks_lease"
 INSERT_ROW = f"INSERT INTO {OUTBOX} (id, queue, body, label, priority, send_at) VALUES (%s, %s, %s, %s, %s, %s)"
 HAS_SECONDS = (
     "SELECT 1 FROM information_schema.columns WHERE table_schema = DATABASE() "
@@ -31,7 +31,12 @@ INSERT_RESULT = (
     "return_value, errors, worker_ids) VALUES (%s, %s, %s, %s, %s, %s, %s, false, 'READY', 'null', '[]', '[]')"
 )
 INSERT_BOTH = f"WITH result AS ({INSERT_RESULT}) {INSERT_ROW}"
-RENEW_LEASE = f"UPDATE {RESULTS} SET lease = 0 WHERE id = %s AND lease > 0"
+# The columns that change after `enqueue`.
+CHANGING = (
+    *("message_id", "status", "started_at", "last_attempted_at", "finished_at"),
+    *("return_value", "errors", "worker_ids", "lease"),
+)
+UPDATE_RESULT = f"UPDATE {RESULTS} SET {', '.join(f'{name} = %s' for name in CHANGING)} WHERE id = %s"
 
 
 class RandomId(models.Func):
@@ -65,6 +70,15 @@ class OutboxRow(models.Model):
         db_table = OUTBOX
 
 
+class Lease(models.Model):
+    """The lease of an atomic task, which cannot write its own result while it runs."""
+
+    id = models.CharField(primary_key=True, max_length=64)
+    """That of the result."""
+    waits = models.SmallIntegerField(default=0)
+    """The deliveries that have waited for the task since its last renewal."""
+
+
 class Result(models.Model):
     id = models.CharField(primary_key=True, max_length=64)
     """The `id` of the outbox row, or else the ID of the first message."""
@@ -94,19 +108,20 @@ class Result(models.Model):
 
     @staticmethod
     def locked(using: str, result_id: str) -> Result | None:
-        sql = f"SELECT * FROM {RESULTS} WHERE id = %s"
+        """Its attribute `has_lease_row` tells whether it has a `Lease`."""
+        sql = f"SELECT *, EXISTS (SELECT 1 FROM {LEASES} WHERE id = %s) AS has_lease_row FROM {RESULTS} WHERE id = %s"
         if connections[using].vendor == "sqlite":  # It cannot wait for its write lock after a read.
             _execute(connections[using], f"UPDATE {RESULTS} SET id = id WHERE false", ())
         else:
             sql += " FOR UPDATE"
-        return next(iter(Result.objects.using(using).raw(sql, [result_id])), None)
+        return next(iter(Result.objects.using(using).raw(sql, [result_id] * 2)), None)
 
     def store(self, using: str) -> None:
-        """Updates the columns that change after `enqueue`."""
-        names = ["message_id", "status", "started_at", "last_attempted_at", "finished_at"]
-        names += ["return_value", "errors", "worker_ids", "lease"]
-        sql = f"UPDATE {RESULTS} SET {', '.join(f'{name} = %s' for name in names)} WHERE id = %s"
-        _execute(connections[using], sql, [getattr(self, name) for name in (*names, "id")])
+        _execute(connections[using], UPDATE_RESULT, [getattr(self, name) for name in (*CHANGING, "id")])
+
+    def as_update(self, connection: Any) -> str:
+        """The statement of `store` with its values, for PostgreSQL."""
+        return str(connection.ops.compose_sql(UPDATE_RESULT, [getattr(self, name) for name in (*CHANGING, "id")]))
 
     def pad_attempts(self, count: int) -> list[str]:
         """Adds the attempts that only the server has counted, and returns `worker_ids`."""

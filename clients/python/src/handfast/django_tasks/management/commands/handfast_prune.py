@@ -10,7 +10,7 @@ from .... import _wire as wire
 from ...._io import run
 from ....errors import HandfastError
 from ..._backend import HandfastBackend, client, find_dead_letter
-from ...models import Result
+from ...models import Lease, Result
 
 BATCH = 500
 DAYS_MAX = 36_500
@@ -44,6 +44,7 @@ class Command(BaseCommand):
                 ):
                     _discard_dead_letter(message or result)
                 count += batch.delete()[0]
+            Lease.objects.using(using).exclude(pk__in=Result.objects.using(using).values("pk")).delete()
         return f"Results deleted: {count}"
 
 
