@@ -285,6 +285,17 @@ impl Coordinator {
             .as_mut()
     }
 
+    /// Ends the pause that follows a complete verification.
+    pub fn verify_soon(&mut self, now: Timestamp, name: &ResourceName) {
+        if let Some(verification) = self.verification(name).filter(|found| found.goal.is_none())
+            && let Awaited::Time(at) = &mut verification.awaited
+            && verification.complete_at > CallId(0)
+        {
+            *at = now;
+            self.timers.set(now, Timer::Verify(name.clone()));
+        }
+    }
+
     /// Starts a round, or makes the next call of the current one.
     pub(super) fn verify(&mut self, cx: &mut Context<'_>, name: &ResourceName) -> Result<(), StoreError> {
         let call = CallId(self.last_call + 1);

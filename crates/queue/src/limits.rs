@@ -218,6 +218,12 @@ pub const TOMBSTONES_LEVEL: u16 = 35;
 /// The first feature level that remembers the rows which triggers have sent (O12).
 pub const SENT_ROWS_LEVEL: u16 = 35;
 
+/// The first feature level at which a batch is a sender of its own (Q93).
+pub const BATCH_SENDERS_LEVEL: u16 = 36;
+
+/// The first feature level at which an orphan leaves for a remote that has accepted its notice (P231).
+pub const FORWARDED_ORPHANS_LEVEL: u16 = 36;
+
 /// The number of tombstones, and of sent rows, which is part of the stored format. Each takes about 170 bytes in the store.
 pub const RING_SLOTS: u64 = if cfg!(test) { 4 } else { 1_000_000 };
 

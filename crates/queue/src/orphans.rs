@@ -31,14 +31,14 @@ impl From<GlobalId> for SenderId {
 }
 
 /// The transaction with other resources that has sent a message.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SentBy {
     pub sender: SenderId,
     pub sent: Sent,
 }
 
 /// Which of its sender's sends a message is, or stems from. The numbers are the ordinals of message ids.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Sent {
     Message(u64),
     Row(RowDigest),
@@ -47,7 +47,7 @@ pub enum Sent {
         ordinal: u64,
         of: Option<u64>,
     },
-    /// A transaction without a database has made it of several messages, of which the sender has sent the last.
+    /// A transaction without a database has made it of messages with different marks (Q93).
     Batch,
     /// A move, or a reply to a temporary queue.
     Unlisted,
@@ -247,6 +247,7 @@ impl ReplayPlan {
             Sent::Message(_) if held.is_changed => Some(Cause::Changed),
             Sent::Message(_) if held.is_sender_replayed => Some(Cause::NotRepeated),
             Sent::Row(_) if self.has_handlers => of_sender.and(Some(Cause::OutboxRow)),
+            Sent::Batch if held.is_sender_replayed => Some(Cause::MixedBatch),
             Sent::Batch => of_sender.and(Some(Cause::MixedBatch)),
             _ => of_sender,
         }

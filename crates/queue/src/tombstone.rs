@@ -33,6 +33,8 @@ pub(crate) struct Tombstone {
     pub decision: Option<Decision>,
     /// The last notice to the message's remote. A remote that has had none delivers the message.
     pub notice: Notice,
+    /// The number of the batch that has consumed it (Q93).
+    pub batch: Option<u64>,
 }
 
 /// What a source asks a remote to do with forwarded messages. The numbers are stored and sent.
@@ -91,6 +93,15 @@ impl SenderId {
     /// Whether it is a [`remote_sender`].
     pub(crate) fn is_remote(self) -> bool {
         self.coordinator < REMOTE_COORDINATORS_END
+    }
+
+    /// Stands for all senders of the messages that a branch without other resources has received (Q93).
+    pub(crate) fn of_batch(number: u64) -> SenderId {
+        SenderId { coordinator: REMOTE_COORDINATORS_END, epoch: 0, sequence: number }
+    }
+
+    pub(crate) fn is_batch(self) -> bool {
+        self.coordinator == REMOTE_COORDINATORS_END
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 /// The highest feature level whose commands this binary can apply (P31). A new command, or a new meaning of an existing
 /// one, takes the next level. The cluster's level is part of the state, and no command above it is proposed. A binary
 /// with a lower level stops rather than misinterpret the data.
-pub const FEATURE_LEVEL: u16 = 35;
+pub const FEATURE_LEVEL: u16 = 36;
 
 /// This many logged locks stay well below [`RECORD_BYTES_MAX`].
 pub const LOCKS_PER_RECORD: usize = 1_000;
@@ -167,3 +167,6 @@ pub const NO_TIMEOUT_ABOVE: Duration = Duration::from_hours(23);
 
 /// The rows of each outbox that are remembered as sent (O5). Each takes about 60 bytes in the store, and no memory.
 pub const OUTBOX_ROWS_KEPT: u64 = 1_000_000;
+
+/// The repeated rows that the leader remembers for one trigger (O12). Beyond that, a batch waits for another verification.
+pub const EQUAL_ROWS_MAX: usize = 100_000;

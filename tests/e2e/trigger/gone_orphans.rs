@@ -1,4 +1,4 @@
-//! Orphans that have left their queue, for a remote or a consumer, and rows that a trigger has sent (P231, Q92, O12).
+//! Orphans that have left their queue, for a remote or a consumer, and rows that a trigger has sent (P231, Q92, Q93, O12).
 
 use handfast_client::{Handfast, Message, SendOptions};
 use rusqlite::Connection;
@@ -78,7 +78,7 @@ async fn p231_a_remote_holds_forwarded_orphans_until_their_source_decides() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn p231_a_replay_releases_what_a_topic_has_forwarded_and_a_held_stream_goes_on() {
+async fn p231_a_replay_releases_what_a_topic_has_forwarded_and_an_unsent_orphan_holds_up_only_its_key() {
     let (server, ledger, plant) = with_remote();
     let handfast = Handfast::connect(&server.url()).await.unwrap();
     server.run_all(&["queue create events --topic", "subscribe events shipments@plant"]);
@@ -86,19 +86,22 @@ async fn p231_a_replay_releases_what_a_topic_has_forwarded_and_a_held_stream_goe
     handle(&handfast, "orders", &[("events", "a1")]).await;
     plant.arrived("shipments", 1);
     server.run_line("remote pause plant").done();
-    request(&handfast, "shipments@plant", "b never leaves").await;
-    handfast.send("shipments@plant", Message::text("c")).await.unwrap();
+    request(&handfast, "shipments@plant", "b1").await;
+    server.run_all(&["send shipments@plant b2 --key b", "send shipments@plant c"]);
     lose_all(&server, &ledger, "select 1");
     server.run_line("remote resume plant").done();
-    await_held(&plant, &["shipments waiting not-replayable"]);
-    assert_eq!(described(&orphans(&server)), ["shipments@plant waiting not-replayable"]);
+    assert_eq!(plant.run_line("receive shipments --wait 30s").ok().trim(), "c");
+    await_held(&plant, &["shipments waiting not-replayable"; 2]);
+    server.arrived("shipments@plant", 0);
+    assert_eq!(described(&orphans(&server)), ["shipments@plant forwarded not-replayable"]);
     server.run_line("resource orphans ledger --discard --all").done();
-    until("the stream goes on", || shipments(&plant) == ["c"]);
+    await_held(&plant, &["shipments waiting not-replayable"]);
+    assert_eq!(shipments(&plant), ["b2"]);
 
     let replay = start_replay(&server);
     handle(&handfast, "orders", &[("events", "a1")]).await;
     assert_eq!(replay.end().code, Some(0));
-    until("it is released", || shipments(&plant) == ["a1", "c"]);
+    until("it is released", || shipments(&plant) == ["a1", "b2"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -127,13 +130,17 @@ async fn p231_a_notice_needs_the_permission_for_its_queue_and_no_client_can_send
     server.run_line("send handfast-orphans@plant forged --label shipments").ok();
     server.arrived("dead-letter", 1);
 
+    server.run_line("remote pause plant").done();
+    request(&handfast, "shipments@plant", "b1").await;
     plant.run_line("queue revoke shipments shop WriteMessage").done();
     lose_all(&server, &ledger, "select 1");
+    server.run_line("remote resume plant").done();
     let refused = server.arrived("dead-letter", 2);
-    assert_eq!(shipments(&plant), ["a1"]);
     plant.run_line("queue grant shipments shop WriteMessage").done();
+    assert_eq!(described(&orphans(&server))[0], "shipments@plant waiting not-replayable");
+    assert_eq!(shipments(&plant), ["a1"]);
     server.run(&["dead-letter", "return", refused[1]["id"].as_str().unwrap()]).done();
-    await_held(&plant, &["shipments waiting not-replayable"]);
+    await_held(&plant, &["shipments waiting not-replayable"; 2]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -154,6 +161,67 @@ async fn q92_each_consumed_copy_is_listed_until_it_is_accepted() {
     assert_eq!(server.run_line("resource replay ledger").code, Some(1));
 }
 
+/// Receives two messages without a database, and sends one.
+async fn combine(handfast: &Handfast, from: &str, to: &str, text: &str) {
+    let mut transaction = handfast.begin().await.unwrap();
+    transaction.receive(from).await.unwrap();
+    transaction.receive(from).await.unwrap();
+    transaction.send(to, Message::text(text)).await.unwrap();
+    transaction.commit().await.into_result().unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn q93_the_results_of_a_batch_depend_on_each_of_its_senders() {
+    let (mut server, ledger) = start();
+    let handfast = Handfast::connect(&server.url()).await.unwrap();
+    Connection::open(server.path("stock.db")).unwrap().execute_batch("create table item (id int)").unwrap();
+    server.run_all(&["resource add stock --sqlite stock.db", "queue create parts --journal 1d", "queue create kits"]);
+    request(&handfast, "parts", "lost").await;
+    for text in ["beside it", "one", "another"] {
+        let mut later = handfast.begin().await.unwrap();
+        later.sqlite("stock").await.unwrap().execute("insert into item values (1)", &[]).await.unwrap();
+        later.send("parts", Message::text(text)).await.unwrap();
+        later.commit().await.into_result().unwrap();
+    }
+    combine(&handfast, "parts", "kits", "kit").await;
+    server.run_line("send kits plain").ok();
+    combine(&handfast, "kits", "shipments", "of the orphan").await;
+    combine(&handfast, "parts", "shipments", "of the others").await;
+    lose_all(&server, &ledger, "select 1");
+    server.kill();
+    server.start_again();
+
+    assert_eq!(shipments(&server), ["of the others"]);
+    let mut listed = described(&orphans(&server));
+    listed.sort();
+    assert_eq!(
+        listed,
+        ["kits gone mixed-batch", "parts+journal consumed not-replayable", "shipments waiting mixed-batch"]
+    );
+    server.run_all(&["resource orphans ledger --deliver --all", "resource replay ledger"]);
+    assert_eq!(shipments(&server), ["of the orphan", "of the others"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn q93_a_replay_releases_a_batch_only_if_it_repeats_all_its_messages() {
+    let (server, ledger) = start();
+    let handfast = Handfast::connect(&server.url()).await.unwrap();
+    server.run_line("queue create parts").ok();
+    for (id, parts) in [(1, ["a1", "a2"]), (2, ["a3", "a4"])] {
+        send(&server, id, "a");
+        handle(&handfast, "orders", &parts.map(|part| ("parts", part))).await;
+        combine(&handfast, "parts", "shipments", parts[0]).await;
+    }
+    lose_all(&server, &ledger, "select 1");
+    assert!(shipments(&server).is_empty() && orphans(&server).is_empty());
+    let replay = start_replay(&server);
+    handle(&handfast, "orders", &[("parts", "a1"), ("parts", "a2")]).await;
+    handle(&handfast, "orders", &[("parts", "a3")]).await;
+    assert_eq!(replay.end().code, Some(1));
+    assert_eq!(shipments(&server), ["a1"]);
+    assert_eq!(described(&orphans(&server)), ["shipments waiting mixed-batch", "parts gone not-repeated"]);
+}
+
 /// Runs a trigger that sends the rows of the table `event` to `shipments`.
 fn table_trigger(server: &Server, ledger: &Connection) -> Running {
     ledger.execute_batch("create table event (id integer primary key, body text)").unwrap();
@@ -166,12 +234,17 @@ fn table_trigger(server: &Server, ledger: &Connection) -> Running {
 fn o12_a_row_that_comes_back_is_not_sent_twice_and_an_equal_new_one_is_sent() {
     let (server, ledger) = start();
     let _trigger = table_trigger(&server, &ledger);
+    for _ in 0..2 {
+        ledger.execute_batch("insert into event values (1, 'repeated')").unwrap();
+        assert_eq!(server.run_line("receive shipments --wait 10s").ok().trim(), "repeated");
+    }
     ledger.execute_batch("insert into event values (1, 'consumed'), (2, 'waiting'), (3, 'orphan')").unwrap();
     assert_eq!(server.run_line("receive shipments --wait 10s").ok().trim(), "consumed");
     // The trigger finds the rows before the server has noticed the loss.
     lose_all(&server, &ledger, "insert into event values (1, 'consumed'), (2, 'waiting'), (4, 'new')");
     until("the rows are sent", || shipments(&server) == ["waiting", "new"]);
-    assert_eq!(described(&orphans(&server)), ["shipments waiting not-replayable"]);
+    let gone = "shipments gone not-replayable";
+    assert_eq!(described(&orphans(&server)), ["shipments waiting not-replayable", gone, gone]);
 
     ledger.execute_batch("insert into event values (2, 'waiting')").unwrap();
     until("the equal row is sent", || shipments(&server) == ["waiting", "new", "waiting"]);

@@ -410,6 +410,29 @@ def write_orphans(hq: Server, hf: handfast.Handfast) -> None:
     hq.run("queue create events\ntrigger run events.toml --until-empty\nreceive events")
 
 
+def write_batch(hq: Server, hf: handfast.Handfast) -> None:
+    """Leaves a batch with a lost sender (55, version 2 of 51), whose result a remote has been told to hold (54)."""
+    name = "batched"
+    paris = Server("handfast serve --name paris --data paris", 1804).start()
+    paris.run("queue create kits")
+    with contextlib.closing(add_sqlite(hq, name)) as db:
+        hq.run(f"queue create {name}\nsend {name} plain\nremote add paris {paris.url}")
+        with hf.transaction() as tx:
+            tx.join(name, db)
+            db.execute("insert into booking values ('part')")
+            tx.send(name, "part")
+        with hf.transaction() as tx:
+            tx.receive(name)
+            tx.receive(name, wait=30)
+            tx.send("kits@paris", "kit")
+        paris.wait_for("kits", 1)
+        db.executescript("delete from handfast_outcome; delete from booking")
+    until(lambda: paris.json("resource orphans handfast-remotes --no-replay")["count"] == 1)
+    hq.wait_for("handfast-orphans@paris", 0)
+    hq.run("remote pause paris\nremote add paris")
+    paris.kill()
+
+
 def begin_within(hq, hf, resource, db):
     """Receives a message, and books it in a transaction of the application (F7). Returns the open `within` block."""
     hq.run(f"queue create {resource}\nsend {resource} request")
@@ -459,6 +482,7 @@ def write(archive):
     write_part(hq, hf, "stored")
     write_outbox(hq, "stored")
     write_orphans(hq, hf)
+    write_batch(hq, hf)
     stock = add_sqlite(hq, "stock")
     begin_within(hq, hf, "stock", stock)
 

@@ -330,7 +330,8 @@ impl World {
         let most = if self.random.below(2) == 0 { self.earlier.len().min(4) } else { self.earlier.len() };
         self.earlier.truncate(self.earlier.len() - self.random.below(most as u64) as usize);
         self.database = self.earlier[self.earlier.len() - 1].clone();
-        self.is_connected = false;
+        // A pooler keeps its clients' connections over a failover.
+        self.is_connected &= self.reader == Reader::Trigger;
     }
 
     fn call(&mut self, user: UserId, request: Request) -> Option<Result<Response, Refusal>> {

@@ -54,7 +54,8 @@ pub(crate) use stored::{
     encode_queue, encode_staged_body, encode_status, encode_work, presence,
 };
 pub(crate) use tombstones::{
-    Slot, decode_sent_row, decode_slot, decode_tombstone, encode_sent_row, encode_slot, encode_tombstone,
+    Slot, decode_lost_inputs, decode_sent_row, decode_slot, decode_tombstone, encode_lost_inputs, encode_sent_row,
+    encode_slot, encode_tombstone,
 };
 pub(crate) use topic::{decode_references, decode_subscription, encode_references, encode_subscription};
 

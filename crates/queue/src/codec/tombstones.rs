@@ -5,10 +5,13 @@ use handfast_protocol::{MessageId, Timestamp};
 use uuid::Uuid;
 
 use super::orphans::{SenderForm, SentForm, sender_form, sender_of, sent_by_form, sent_by_of, sent_form, sent_of};
-use super::{Unreadable, read, write};
+use super::{Unreadable, append_as, read, read_form, version_of, write};
 use crate::QueueId;
 use crate::orphans::{Decision, SentBy};
 use crate::tombstone::{Notice, Tombstone, TombstoneId};
+
+/// The version of a tombstone that names a batch, from feature level 36.
+const BATCH_VERSION: u8 = 2;
 
 /// A position in a ring.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,19 +42,36 @@ pub(crate) fn decode_slot(bytes: &Bytes) -> Result<Slot, Unreadable> {
     Ok(Slot { number, at: Timestamp(at), key: bytes.slice_ref(key) })
 }
 
-pub(crate) fn encode_tombstone(Tombstone { at, queue, sent, decision, notice }: &Tombstone) -> Bytes {
-    write(&(at.0, queue.0, sent_form(*sent), decision.map(|it| it == Decision::Discard), *notice as u8), 40)
+pub(crate) fn encode_tombstone(Tombstone { at, queue, sent, decision, notice, batch }: &Tombstone) -> Bytes {
+    let form = (at.0, queue.0, sent_form(*sent), decision.map(|it| it == Decision::Discard), *notice as u8);
+    let Some(batch) = batch else { return write(&form, 40) };
+    let mut bytes = Vec::with_capacity(48);
+    append_as(BATCH_VERSION, &(form, batch), &mut bytes);
+    bytes.into()
 }
 
 pub(crate) fn decode_tombstone(bytes: &[u8]) -> Result<Tombstone, Unreadable> {
-    let (at, queue, sent, discards, notice): (u64, u32, SentForm, Option<bool>, u8) = read(bytes)?;
+    let ((at, queue, sent, discards, notice), batch): ((u64, u32, SentForm, Option<bool>, u8), _) =
+        match version_of(bytes)? {
+            (BATCH_VERSION, rest) => read_form(rest).map(|(form, batch)| (form, Some(batch)))?,
+            _ => (read(bytes)?, None),
+        };
     Ok(Tombstone {
         at: Timestamp(at),
         queue: QueueId(queue),
         sent: sent_of(&sent),
         decision: discards.map(Decision::discard_if),
         notice: Notice::from_number(notice).ok_or_else(|| Unreadable::malformed("its notice is unknown"))?,
+        batch,
     })
+}
+
+pub(crate) fn encode_lost_inputs(marks: impl IntoIterator<Item = SentBy>) -> Bytes {
+    write(&Vec::from_iter(marks.into_iter().map(sent_by_form)), 64)
+}
+
+pub(crate) fn decode_lost_inputs(bytes: &[u8]) -> Result<Vec<SentBy>, Unreadable> {
+    read(bytes).map(|marks: Vec<_>| marks.into_iter().map(sent_by_of).collect())
 }
 
 /// `number` is that of the row's slot.
@@ -87,9 +107,14 @@ mod tests {
         }
 
         let (at, sent) = (Timestamp(20), Sent::Message(4));
-        let tombstone = Tombstone { at, queue: QueueId(2), sent, decision: Some(decision), notice: Notice::Hold };
+        let tombstone =
+            Tombstone { at, queue: QueueId(2), sent, decision: Some(decision), notice: Notice::Hold, batch: None };
         let bytes = [1, 20, 2, 0, 4, 1, 1, 1];
         assert_eq!((&encode_tombstone(&tombstone)[..], decode_tombstone(&bytes)), (&bytes[..], Ok(tombstone)));
+        let (in_batch, bytes) = (Tombstone { batch: Some(6), ..tombstone }, [2, 20, 2, 0, 4, 1, 1, 1, 6]);
+        assert_eq!((&encode_tombstone(&in_batch)[..], decode_tombstone(&bytes)), (&bytes[..], Ok(in_batch)));
+        let (marks, bytes) = (vec![tombstone.mark(id)], [&[1, 1][..], &sender, &[0, 4]].concat());
+        assert_eq!((&encode_lost_inputs(marks.clone())[..], decode_lost_inputs(&bytes)), (&bytes[..], Ok(marks)));
         let (mark, bytes) = (tombstone.mark(id), [&[1, 7][..], &sender, &[0, 4]].concat());
         assert_eq!((&encode_sent_row(7, mark)[..], decode_sent_row(&bytes)), (&bytes[..], Ok((7, mark))));
         let (slot, bytes) = (Slot { number: 7, at, key: vec![0x52].into() }, Bytes::from(vec![1, 7, 20, 1, 0x52]));

@@ -267,8 +267,7 @@ fn lost_at(
     resource: &ResourceName,
     mark: SentBy,
 ) -> Result<Option<(LostSender, bool, SendState)>, StoreError> {
-    let lost = cx.state.lost_sender(overlay, Some(mark))?.filter(|lost| lost.resources.contains(resource));
-    let Some(lost) = lost else { return Ok(None) };
+    let Some(lost) = cx.state.lost_sender(overlay, Some(mark), Some(resource))? else { return Ok(None) };
     let (is_replayed, state) = cx.state.replay_of(overlay, &lost, mark.sent)?;
     Ok(Some((lost, is_replayed, state)))
 }

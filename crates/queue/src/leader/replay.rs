@@ -319,7 +319,7 @@ fn find(
     }
     let (mut journaled, mut waiting_keys, overlay) = (BTreeMap::new(), BTreeSet::new(), Overlay::new(cx.store));
     for (key, hash, sent_by) in marks {
-        let sender = cx.state.lost_sender(&overlay, sent_by)?;
+        let sender = cx.state.lost_sender(&overlay, sent_by, None)?;
         if let Some(hash) = hash.filter(|_| sender.is_some())
             && cx.state.key_front(cx.store, QueueKey { queue, hash })?.is_some()
         {

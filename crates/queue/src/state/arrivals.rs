@@ -187,7 +187,7 @@ impl State {
                         }
                         // Its notice may have come first.
                         let mark = message.more.as_ref().and_then(|more| more.sent_by);
-                        self.promoted.has_changed_senders |= self.lost_sender(overlay, mark)?.is_some();
+                        self.promoted.has_changed_senders |= self.lost_sender(overlay, mark, None)?.is_some();
                         let is_withheld = message.more.as_mut().and_then(|more| more.undeliverable.take()).is_some();
                         arrived.places.extend(match message.more.as_mut().and_then(|more| more.returned.take()) {
                             None if queue == QueueId::NOWHERE => self.place_or_drop(overlay, now, message)?,

@@ -7,6 +7,7 @@ use super::keys::Key;
 use super::{State, records};
 use crate::limits::{KEPT_ACKNOWLEDGMENTS_LEVEL, SWEEP_CHUNK};
 use crate::remote::{BundleRefused, Refusal};
+use crate::tombstone::NOTICE_MARK;
 use crate::{Done, MessageKey, QueueId, QueueRecord, Refused, Status, StoredMessage, codec};
 
 impl State {
@@ -45,7 +46,9 @@ impl State {
     fn take_reached(&mut self, overlay: &mut Overlay<'_>, now: Timestamp, key: MessageKey) -> Result<(), StoreError> {
         match self.read_removable(overlay, &key)? {
             None => Ok(()),
-            Some(message) if !message.has_options => self.discard(overlay, &message),
+            Some(message) if !message.has_options && message.held_with != Some(NOTICE_MARK) => {
+                self.discard(overlay, &message)
+            }
             Some(_) => {
                 let message = records::must_get(overlay, &Key::Message(key), codec::decode_message)?;
                 self.end_delivered(overlay, now, &key, message)
@@ -87,6 +90,7 @@ impl State {
         message: StoredMessage,
     ) -> Result<(), StoreError> {
         self.request_accepted(overlay, key, &message);
+        self.notice_accepted(overlay, &message);
         self.acknowledge(overlay, now, key, &message, AcknowledgmentClass::ReachQueue, "")?;
         let is_asked_for = message.more.as_ref().is_some_and(|more| more.options.journal);
         if !is_asked_for && !self.queue(key.queue).is_some_and(QueueRecord::has_journal) {

@@ -430,6 +430,8 @@ impl Contents {
             | Key::Tombstone(_)
             | Key::SentRow(_)
             | Key::Slot(..)
+            | Key::HeldAtRemote(_)
+            | Key::LostInputs(_)
             | Key::ReplaySlot(_)
             | Key::HeldKeys(_)
             | Key::Temporary

@@ -18,11 +18,13 @@ pub(super) struct Consumer<'a> {
     has_resources: bool,
     /// The bytes that it has moved to default journals.
     journaled: u64,
+    /// See [`State::inherit_mark`].
+    pub batch: Option<u64>,
 }
 
 impl Consumer<'_> {
     pub fn new(xid: &Xid, has_resources: bool) -> Consumer<'_> {
-        Consumer { xid, has_resources, journaled: 0 }
+        Consumer { xid, has_resources, journaled: 0, batch: None }
     }
 
     fn has_room_for(&mut self, message: &RemovableMessage) -> bool {
@@ -48,8 +50,10 @@ impl State {
             self.end_replayed(overlay, key, commit.has_resources.then_some(xid))?;
         }
         // A source takes its forwarded orphans for held, so a consumed one must stay listed when its journal drops it.
-        if let Some(mark) = message.held_with.filter(|mark| !is_journaled || mark.sender.is_remote()) {
-            self.write_tombstone(overlay, now, (key.queue, message.id), mark)?;
+        if let Some(mark) =
+            message.held_with.filter(|mark| !is_journaled || mark.sender.is_remote() || commit.batch.is_some())
+        {
+            self.write_tombstone(overlay, now, (key.queue, message.id), mark, commit.batch)?;
         }
         if is_journaled || message.has_options {
             let stored = records::must_get(overlay, &Key::Message(*key), codec::decode_message)?;

@@ -1,58 +1,4 @@
-//! The storage keys of all queue manager records.
-//!
-//! | family | prefix | key | value | lifetime |
-//! |---|---|---|---|---|
-//! | Messages | - | queue u32, priority u8, sequence u64 | `StoredMessage` | until received, expired, purged, dead-lettered |
-//! | Bodies | - | body u64, part u32 | at most `BODY_PART_BYTES` bytes | as long as it has an owner |
-//! | State | 20 Meta | - | next queue id | permanent |
-//! | State | 21 Queue | queue u32 | name, settings, owner, `RemovalFate` of a delete | until the last sweep of its delete |
-//! | State | 22 Counters | queue u32 | next sequences, heads, counts | with its queue |
-//! | State | 23 Status | message key | `Status` | from the first failed receive until the message leaves |
-//! | State | 24 Time | time u64, message key | - | with a message that expires, is due in `+later`, or blocks its key until a retry |
-//! | State | 25 Place | manager 16 bytes, ordinal u64 | message key | with its dead letter, or its message in `+later` |
-//! | State | 25 PlaceAt | as Place, message key | - | as Place, which it replaces from level 11 on |
-//! | State | 26 Branch | format u32, gtrid and bqual with length bytes | time, work | from prepare to phase two |
-//! | State | 27 Held | as Branch | runs of message keys | from a held commit to its release (P10) |
-//! | State | 28 Stage | stage u64, part u32 | work | until its transaction commits, or the epoch ends (P26) |
-//! | State | 29 StagedBody | body u64 | length | until something owns the body, or the epoch ends (P26) |
-//! | State | 2a Producer | name | epoch, next and oldest sequence, last use, mark | until evicted (P24) |
-//! | State | 2c Leadership | - | id of the leadership, number of the last outgoing queue | permanent |
-//! | State | 2c Remote | name | address, id, pause, user, claim | until it is removed |
-//! | State | 2d Outgoing | queue u32 | remote, destination queue, watermarks per priority level (P34) | with its remote |
-//! | State | 2e Stream | source 16 bytes, priority u8, queue | last sequences (P35) | permanent |
-//! | State | 2f Refusal | source 16 bytes, priority u8, queue with length bytes, number u64 | reason, text | see P37 |
-//! | State | 30 ReturnQueue | queue u32, name of a remote | - | until the queue or the remote is removed (P87) |
-//! | State | 34 Generated | - | number of message ids that apply has made | permanent |
-//! | State | 35 HeldKeys | as Branch | queues and key hashes | from a held commit to its release (Q27) |
-//! | State | 36 Temporary | - | id of the last temporary queue | permanent |
-//! | State | 39 Group | group u64 | a group of dead letters | while it has dead letters |
-//! | State | 3a Front | queue u32, key hash 16 bytes | first turn, count | while the key has messages |
-//! | State | 3a Follower | as Front, rank u64, and priority u8, sequence u64 unless implied | - | while the message is behind another one of its key |
-//! | State | 3b First | queue u32, sequence u64 | - | while the message is the first of its key, with no retry delay; see `order.rs` |
-//! | State | 46 FirstAt | message key | - | as First, for the other priorities |
-//! | State | 3c Once | name | the first send with an idempotency key | 24 hours, or until there are too many (Q20) |
-//! | State | 3d OnceTime | time u64, name | - | as Once |
-//! | State | 3e Subscription | topic u32, subscriber u32 | filters with their first sequences, user | until it ends, or either queue is deleted |
-//! | State | 3f References | body u64 | the number of messages that share the body | while there are several |
-//! | State | 40 DeadLetterChoice | queue u32 | user, dead-letter queue, whether permitted | with the setting (S30) |
-//! | State | 41 RemoteTopic | queue u32 | subscribers that ended suspended | from the first subscription on, with its outgoing queue (S28) |
-//! | State | 42 Replays | - | number of replayed messages, the ordered replay | permanent |
-//! | State | 43 ReplayOrder | number u64 | message key | while a message of an ordered replay is in its queue (Q62) |
-//! | State | 44 ReplayCounts | gtrid 40 bytes, queue u32 | returned and consumed messages | until its slot is reused (Q63) |
-//! | State | 45 ReplaySlot | number u64, modulo `REPLAYED_KEPT` | gtrid, queue | until it is overwritten |
-//! | State | 48 NextPending | - | the next number of a pending send | permanent |
-//! | State | 48 Pending | number u64 | sender, lanes, branch, phase | until the sends are receivable or rolled back (P210) |
-//! | State | 49 WaitingSends | number u64 | work | while the sends wait outside their queues (P210) |
-//! | State | 4c LostSenders | - | the span of their ids, the replays that are committing | permanent, from the first loss |
-//! | State | 4c LostSender | coordinator 16 bytes, epoch u64, sequence u64 | `LostSender` | until its databases have the commit again (Q79) |
-//! | State | 4d Send | ordinal u64, or digest 16 bytes | `SendRecord` | permanent, or as its idempotency key (Q80) |
-//! | State | 4e Appended | queue u32, key hash | ordinal of the last send that a replay has put at the end of the key | permanent (Q91) |
-//! | State | 4f Receipt | number u64, modulo `RECEIPTS_KEPT` | time, gtrid, ids of received and sent messages | until it is overwritten (Q78) |
-//! | State | 50 Foreign | as Branch | user, an operator's decision | from prepare to phase two, or until forgotten (P104, P105) |
-//! | State | 51 Tombstone | as LostSender, manager 16 bytes, ordinal u64 | `Tombstone` | until its slot is overwritten, unless its sender is lost (Q92) |
-//! | State | 52 SentRow | digest 16 bytes | number of its slot, mark of its message | until its slot is overwritten (O12) |
-//! | State | 53 Slot | ring u8, number u64, modulo `RING_SLOTS` | number, time, key of a record 51 or 52 | until it is overwritten |
-//! | State | 2b ProducerResult | name with length byte, first sequence u64 | count, result | the window of its producer (P24) |
+//! The storage keys of all queue manager records. `docs/internals/formats.md` has the layout, value and lifetime of each.
 //!
 //! Integers are big-endian, so byte order matches key order. Values start with a version byte. Prefixes are persisted
 //! and must never be reused. Prefixes 20 to 5f belong to the queue manager; the other prefixes in `State` belong to the
@@ -125,6 +71,8 @@ pub(crate) enum Key {
     Tombstone(TombstoneId),
     SentRow(RowDigest),
     Slot(RingKind, u64),
+    HeldAtRemote(MessageId),
+    LostInputs(u64),
 }
 
 /// The prefix byte of each kind of key in [`Family::State`].
@@ -175,6 +123,8 @@ pub(crate) enum KeyKind {
     Tombstone = 0x51,
     SentRow = 0x52,
     Slot = 0x53,
+    HeldAtRemote = 0x54,
+    LostInputs = 0x55,
 }
 
 impl KeyKind {
@@ -223,6 +173,8 @@ impl KeyKind {
         KeyKind::Tombstone,
         KeyKind::SentRow,
         KeyKind::Slot,
+        KeyKind::HeldAtRemote,
+        KeyKind::LostInputs,
     ];
 
     /// The half-open range of all keys of this kind.
@@ -257,6 +209,8 @@ impl Key {
             | Key::Tombstone(_)
             | Key::SentRow(_)
             | Key::Slot(..)
+            | Key::HeldAtRemote(_)
+            | Key::LostInputs(_)
             | Key::Stage(..)
             | Key::StagedBody(_)
             | Key::Producer(_)
@@ -330,6 +284,11 @@ impl Key {
                 bytes.put_slice(message.manager.as_bytes());
                 bytes.put_u64(message.ordinal);
             }
+            Key::HeldAtRemote(id) => {
+                put(&mut bytes, KeyKind::HeldAtRemote, id.manager.as_bytes());
+                bytes.put_u64(id.ordinal);
+            }
+            Key::LostInputs(batch) => put(&mut bytes, KeyKind::LostInputs, &batch.to_be_bytes()),
             Key::SentRow(row) => put(&mut bytes, KeyKind::SentRow, &row.0),
             Key::Slot(ring, slot) => {
                 put(&mut bytes, KeyKind::Slot, &[*ring as u8]);
@@ -441,6 +400,8 @@ fn decode_state(rest: &mut Rest<'_>) -> Option<Key> {
         KeyKind::LostSender if rest.0.is_empty() => Key::LostSenders,
         KeyKind::LostSender => Key::LostSender(rest.sender()?),
         KeyKind::Tombstone => Key::Tombstone(TombstoneId { sender: rest.sender()?, message: rest.message_id()? }),
+        KeyKind::HeldAtRemote => Key::HeldAtRemote(rest.message_id()?),
+        KeyKind::LostInputs => Key::LostInputs(rest.u64()?),
         KeyKind::SentRow => Key::SentRow(RowDigest(rest.take(16)?.try_into().ok()?)),
         KeyKind::Slot => Key::Slot(*RingKind::ALL.get(usize::from(rest.u8()?))?, rest.u64()?),
         KeyKind::Appended => {
@@ -663,6 +624,8 @@ mod tests {
             any::<u32>().prop_map(|queue| Key::Counters(QueueId(queue))),
             message_keys().prop_map(Key::Status),
             (any::<u64>(), message_keys()).prop_map(|(time, key)| Key::Time(Timestamp(time), key)),
+            ids.clone().prop_map(Key::HeldAtRemote),
+            any::<u64>().prop_map(Key::LostInputs),
             (ids, prop::option::of(message_keys()))
                 .prop_map(|(id, key)| key.map_or(Key::Place(id), |key| Key::PlaceAt(id, key))),
             (any::<u32>(), "[a-z]{1,48}")

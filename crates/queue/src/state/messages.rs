@@ -284,7 +284,7 @@ impl State {
             self.leaving(&key, message)
         });
         if let Some(mark) = leaving.as_ref().and_then(|leaving| leaving.held_with(queue)) {
-            self.write_tombstone(overlay, message.arrived_at, (queue, message.id), mark)?;
+            self.write_tombstone(overlay, message.arrived_at, (queue, message.id), mark, None)?;
         }
         let message = leaving.as_ref().unwrap_or(message);
         records::put(overlay, &Key::Message(key), codec::encode_message(message));

@@ -13,6 +13,7 @@ mod acknowledgments;
 mod actors;
 mod additions;
 mod arrivals;
+mod batches;
 mod branches;
 mod confirmations;
 mod copies;

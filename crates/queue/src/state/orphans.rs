@@ -8,7 +8,6 @@ use handfast_protocol::{GlobalId, MessageId, OUTBOX_ROW_HEADER, QueuePart, Resou
 use handfast_store::{Overlay, Store, StoreError};
 
 use super::keys::Key;
-use super::messages::RemovableMessage;
 use super::repeats::{change_send, checksum, is_listed, read_send};
 use super::{State, records, tombstones};
 use crate::command::RemovalFate;
@@ -39,7 +38,7 @@ impl LostSenders {
         }))
     }
 
-    fn save(&self, overlay: &mut Overlay<'_>) {
+    pub(super) fn save(&self, overlay: &mut Overlay<'_>) {
         if let Some(span) = &self.span {
             records::put(
                 overlay,
@@ -65,6 +64,11 @@ impl LostSenders {
 
     pub(super) fn span(&self) -> Option<&RangeInclusive<SenderId>> {
         self.span.as_ref()
+    }
+
+    pub(super) fn include(&mut self, id: SenderId) {
+        let (first, last) = self.span.take().map_or((id, id), RangeInclusive::into_inner);
+        self.span = Some(first.min(id)..=last.max(id));
     }
 
     pub(super) fn may_include(&self, id: SenderId) -> bool {
@@ -106,13 +110,6 @@ pub(super) enum Origin<'a> {
 }
 
 impl<'a> Origin<'a> {
-    /// A database loses its last commits, so the mark of the last sender stands for the others.
-    pub(super) fn of_received(received: &[RemovableMessage]) -> Origin<'a> {
-        let last = received.iter().filter_map(|message| message.held_with).max_by_key(|mark| mark.sender);
-        let is_shared = received.iter().all(|message| message.held_with == last);
-        Origin::Inherited(last.map(|mark| if is_shared { mark } else { SentBy { sent: Sent::Batch, ..mark } }))
-    }
-
     pub(super) fn own(&self) -> Option<&OwnCommit<'a>> {
         if let Origin::Own(commit) = self { Some(commit) } else { None }
     }
@@ -226,16 +223,21 @@ impl State {
     }
 
     pub(super) fn holds_for(&self, overlay: &Overlay<'_>, sent_by: Option<SentBy>) -> Result<bool, StoreError> {
-        Ok(self.lost_sender(overlay, sent_by)?.is_some() && !is(Mutant::DeliversOrphans))
+        Ok(self.lost_sender(overlay, sent_by, None)?.is_some() && !is(Mutant::DeliversOrphans))
     }
 
     /// The lost commit on which a message depends: that of its sender, or of the last one that has repeated its send (Q80).
+    /// With a `resource`, only a commit that this has lost counts.
     pub(crate) fn lost_sender(
         &self,
         overlay: &Overlay<'_>,
         sent_by: Option<SentBy>,
+        resource: Option<&ResourceName>,
     ) -> Result<Option<LostSender>, StoreError> {
         let (Some(SentBy { sender, sent }), senders) = (sent_by, &self.lost_senders) else { return Ok(None) };
+        if sender.is_batch() && senders.may_include(sender) {
+            return self.lost_input(overlay, sender, resource);
+        }
         let mut lost = senders.get(overlay, sender)?;
         // A replacement turns out to be an additional send if a later message of the batch repeats the first one.
         let id = if let Sent::Replacement { of, .. } = sent { of.map(SendId::Message) } else { sent.id() };
@@ -253,7 +255,7 @@ impl State {
         {
             lost = senders.get(overlay, by)?;
         }
-        Ok(lost)
+        Ok(lost.filter(|lost| resource.is_none_or(|name| lost.resources.contains(name))))
     }
 
     pub(crate) fn has_lost(
@@ -278,6 +280,7 @@ impl State {
         resource: &ResourceName,
         (lost, kept): (Vec<LostCommit>, &[GlobalId]),
     ) -> Result<(), StoreError> {
+        let mut recorded = Vec::new();
         for commit in lost {
             let id = SenderId::from(commit.id);
             let mut record = match self.lost_senders.get(overlay, id)? {
@@ -293,9 +296,11 @@ impl State {
             };
             record.resources.insert(resource.clone());
             save(overlay, &record);
-            let (first, last) = self.lost_senders.span.take().map_or((id, id), RangeInclusive::into_inner);
-            (self.lost_senders.span, self.lost_senders.logged_at) = (Some(first.min(id)..=last.max(id)), now);
+            self.lost_senders.include(id);
+            self.lost_senders.logged_at = now;
+            recorded.push(id);
         }
+        self.follow_batches(overlay, recorded)?;
         for id in kept.iter().copied().map(SenderId::from) {
             let Some(mut record) = self.lost_senders.get(overlay, id)? else { continue };
             record.resources.remove(resource);
@@ -371,7 +376,7 @@ impl State {
     ) -> Result<(), StoreError> {
         let message = self.read_message(overlay, place)?.filter(|_| self.branches.holder(place).is_none());
         let Some(mut message) = message else { return Ok(()) };
-        if self.lost_sender(overlay, message.sent_by())?.is_none_or(|lost| !lost.resources.contains(resource)) {
+        if self.lost_sender(overlay, message.sent_by(), Some(resource))?.is_none() {
             return Ok(());
         }
         // A notice reaches a message that has arrived at its remote (P231).

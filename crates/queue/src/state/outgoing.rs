@@ -204,8 +204,7 @@ impl State {
             }
             let first = found.first().and_then(|(_, first)| first.departure());
             let is_other = first.is_some_and(|first| first.leadership != departure.leadership);
-            is_held =
-                self.is_held_for_sender(store, &key, &message).map(|it| it || self.branches.holder(&key).is_some());
+            is_held = self.awaits_notice(store, &key, &message).map(|it| it || self.branches.holder(&key).is_some());
             if key.sequence >= end || is_other || !matches!(is_held, Ok(false)) {
                 found.retain(|(_, message)| message.departure() != Some(departure));
                 departing.uncleared = (found.is_empty() && key.sequence >= end).then_some(key.sequence);

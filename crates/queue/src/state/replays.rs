@@ -230,7 +230,7 @@ impl State {
     /// sender, the message keeps its turn until that is replayed too.
     fn gives_up_turn(&self, overlay: &Overlay<'_>, place: &MessageKey) -> Result<bool, StoreError> {
         let mark = self.read_removable(overlay, place)?.and_then(|message| message.held_with);
-        let lost = self.lost_sender(overlay, mark)?.filter(|_| !is(Mutant::DeliversOrphans));
+        let lost = self.lost_sender(overlay, mark, None)?.filter(|_| !is(Mutant::DeliversOrphans));
         let Some(LostCommit { id, received }) = lost.map(|lost| lost.commit) else { return Ok(false) };
         for (queue, _) in &received {
             if read_counts(overlay, &Key::ReplayCounts(id, *queue))?.is_some() {

@@ -13,14 +13,14 @@ use crate::limits::SENT_ROWS_LEVEL;
 use crate::orphans::{SendId, SendState, Sent, SentBy};
 use crate::{OutgoingMessage, QueueId, codec};
 
-/// What the server knows about a row with the same digest.
+/// What the server knows about a row with the same digest. The variants have the digest in the mark of its message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EarlierRow {
     /// None was sent, or its message was discarded as an orphan.
     None,
     /// The commit that has sent it is not known to be lost. If it is not, this is a new row with the same key and content.
-    Sent,
-    /// That commit is lost, so this may be the same row. Its message has this digest in its mark.
+    Sent(RowDigest),
+    /// That commit is lost, so this may be the same row.
     Lost(RowDigest),
 }
 
@@ -34,8 +34,8 @@ impl State {
         let Some((_, mark @ SentBy { sent: Sent::Row(sent), .. })) = known else {
             return Ok(EarlierRow::None);
         };
-        Ok(match self.lost_sender(overlay, Some(mark))? {
-            None => EarlierRow::Sent,
+        Ok(match self.lost_sender(overlay, Some(mark), None)? {
+            None => EarlierRow::Sent(sent),
             Some(_) if read_send(overlay, SendId::Row(sent))?.state == SendState::Discarded => EarlierRow::None,
             Some(_) => EarlierRow::Lost(sent),
         })

@@ -2,21 +2,24 @@
 //! forwarded (P231).
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
+use bytes::Bytes;
 use handfast_protocol::{MessageId, Properties, QueueName, ResourceName, Timestamp};
-use handfast_store::{Overlay, StoreError};
+use handfast_store::{Overlay, Store, StoreError};
 use uuid::Uuid;
 
+use super::batches::lost_inputs;
 use super::keys::Key;
 use super::repeats::change_send;
 use super::{State, records};
-use crate::limits::{IDS_PER_NOTICE_MAX, TOMBSTONES_LEVEL};
+use crate::limits::{FORWARDED_ORPHANS_LEVEL, IDS_PER_NOTICE_MAX, TOMBSTONES_LEVEL};
 use crate::orphans::{Decision, LostCommit, SendState, SenderId, SentBy};
 use crate::tombstone::{
     NOTICE_MARK, NOTICES_QUEUE, Notice, REMOTE_COORDINATORS_END, Tombstone, TombstoneId, discarded_by_sources,
     held_by_sources, remote_sender,
 };
-use crate::{Body, More, OutgoingMessage, QueueId, StoredMessage, codec};
+use crate::{Body, MessageKey, More, OutgoingMessage, QueueId, StoredMessage, codec};
 
 fn read(overlay: &Overlay<'_>, id: TombstoneId) -> Result<Option<Tombstone>, StoreError> {
     records::get(overlay, &Key::Tombstone(id), |bytes| codec::decode_tombstone(bytes))
@@ -24,6 +27,23 @@ fn read(overlay: &Overlay<'_>, id: TombstoneId) -> Result<Option<Tombstone>, Sto
 
 fn save(overlay: &mut Overlay<'_>, id: TombstoneId, tombstone: &Tombstone) {
     records::put(overlay, &Key::Tombstone(id), codec::encode_tombstone(tombstone));
+}
+
+pub(super) fn of_senders(
+    overlay: &Overlay<'_>,
+    senders: &RangeInclusive<SenderId>,
+    after: Option<TombstoneId>,
+    limit: usize,
+) -> Result<Vec<(TombstoneId, Tombstone)>, StoreError> {
+    let id = |sender, manager, ordinal| TombstoneId { sender, message: MessageId { manager, ordinal } };
+    let from = Key::Tombstone(after.unwrap_or(id(*senders.start(), Uuid::nil(), 0)));
+    let end = Key::Tombstone(id(*senders.end(), Uuid::max(), u64::MAX));
+    let decode = |(key, value): (Key, Bytes)| {
+        let Key::Tombstone(id) = key else { unreachable!("the range holds only keys of its kind") };
+        Ok((id, codec::decode_tombstone(&value).map_err(|cause| records::unreadable(&key, &cause))?))
+    };
+    let found = records::range(overlay, &from, &end, limit.saturating_add(1))?;
+    found.into_iter().filter(|(key, _)| after.is_none() || *key != from).take(limit).map(decode).collect()
 }
 
 /// Records a decision, and returns the tombstone if there is one.
@@ -58,10 +78,11 @@ impl State {
         at: Timestamp,
         (queue, message): (QueueId, MessageId),
         SentBy { sender, sent }: SentBy,
+        batch: Option<u64>,
     ) -> Result<(), StoreError> {
         let is_passing = match self.outgoing(queue) {
-            Some(outgoing) => outgoing.name.is_all_temporary(),
-            None => queue.is_temporary() || self.topics().contains(&queue),
+            Some(outgoing) => outgoing.name.is_all_temporary() && self.level < FORWARDED_ORPHANS_LEVEL,
+            None => batch.is_none() && (queue.is_temporary() || self.topics().contains(&queue)),
         };
         if self.level < TOMBSTONES_LEVEL || is_passing || sender == SenderId::UNKNOWN {
             return Ok(());
@@ -75,7 +96,7 @@ impl State {
         // A dead letter that returns to its outgoing queue may have had a notice.
         let earlier = if self.lost_senders.may_include(sender) { read(overlay, id)? } else { None };
         let notice = earlier.filter(|it| it.queue == queue).map_or(Notice::Release, |it| it.notice);
-        save(overlay, id, &Tombstone { at, queue, sent, decision: None, notice });
+        save(overlay, id, &Tombstone { at, queue, sent, decision: None, notice, batch });
         Ok(())
     }
 
@@ -83,6 +104,7 @@ impl State {
     fn is_needed(&self, overlay: &Overlay<'_>, id: TombstoneId) -> Result<bool, StoreError> {
         Ok(self.lost_senders.may_include(id.sender)
             && (self.lost_senders.get(overlay, id.sender)?.is_some()
+                || id.sender.is_batch() && !lost_inputs(overlay, id.sender)?.is_empty()
                 || read(overlay, id)?.is_some_and(|it| it.notice == Notice::Hold)))
     }
 
@@ -93,15 +115,7 @@ impl State {
         after: Option<TombstoneId>,
         limit: usize,
     ) -> Result<Vec<(TombstoneId, Tombstone)>, StoreError> {
-        let Some(span) = self.lost_senders.span() else { return Ok(Vec::new()) };
-        let id = |sender, manager, ordinal| TombstoneId { sender, message: MessageId { manager, ordinal } };
-        let from = Key::Tombstone(after.unwrap_or(id(*span.start(), Uuid::nil(), 0)));
-        let found = records::range(overlay, &from, &Key::Tombstone(id(*span.end(), Uuid::max(), u64::MAX)), limit + 1)?;
-        let decode = |(key, value): (Key, bytes::Bytes)| {
-            let Key::Tombstone(id) = key else { unreachable!("the range holds only keys of its kind") };
-            Ok((id, codec::decode_tombstone(&value).map_err(|cause| records::unreadable(&key, &cause))?))
-        };
-        found.into_iter().filter(|(key, _)| after.is_none() || *key != from).take(limit).map(decode).collect()
+        self.lost_senders.span().map_or(Ok(Vec::new()), |span| of_senders(overlay, span, after, limit))
     }
 
     pub(super) fn apply_decide_gone(
@@ -112,7 +126,7 @@ impl State {
         decision: Decision,
     ) -> Result<(), StoreError> {
         let mark = read(overlay, id)?.map(|tombstone| tombstone.mark(id));
-        if self.lost_sender(overlay, mark)?.is_some_and(|lost| lost.resources.contains(resource))
+        if self.lost_sender(overlay, mark, Some(resource))?.is_some()
             && let Some(Tombstone { queue, sent, .. }) = decide(overlay, id, decision)?
             && let Some(send) = sent.id()
         {
@@ -184,6 +198,34 @@ impl State {
             }
         }
         Ok(())
+    }
+
+    /// Records what a remote holds, after it has accepted this message.
+    pub(super) fn notice_accepted(&mut self, overlay: &mut Overlay<'_>, message: &StoredMessage) {
+        if message.sent_by() == Some(NOTICE_MARK)
+            && self.level >= FORWARDED_ORPHANS_LEVEL
+            && let Body::Inline(body) = &message.body
+            && let Some((notice, ids)) = Notice::parse(body)
+        {
+            for key in ids.into_iter().map(Key::HeldAtRemote) {
+                match notice {
+                    Notice::Hold => records::put(overlay, &key, codec::presence()),
+                    Notice::Release | Notice::Discard => records::delete(overlay, &key),
+                }
+            }
+            self.promoted.has_changed_senders = true;
+        }
+    }
+
+    /// Whether a message of an outgoing queue is held, and its remote does not know that yet.
+    pub(super) fn awaits_notice(
+        &self,
+        store: &dyn Store,
+        place: &MessageKey,
+        message: &StoredMessage,
+    ) -> Result<bool, StoreError> {
+        Ok(self.is_held_for_sender(store, place, message)?
+            && records::get(&Overlay::new(store), &Key::HeldAtRemote(message.id), |_| Ok(()))?.is_none())
     }
 
     /// Applies a notice that has arrived from `source`.

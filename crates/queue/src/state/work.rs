@@ -149,13 +149,17 @@ impl State {
             Ok(validated) => validated,
             Err(refused) => return Ok(Err(refused)),
         };
+        let (mut journaled, mut consumer) = (Vec::new(), Consumer::new(xid, hold));
         let origin = if hold {
             self.hold_keys(overlay, xid, validated.staged.iter().chain([&work]).flat_map(|part| &part.receives))?;
             self.own_origin(overlay, xid, processed_by(validated.staged.iter().chain([&work])))?
+        } else if work.sends.is_empty() && validated.staged.is_empty() {
+            Origin::Inherited(None)
         } else {
-            Origin::of_received(&validated.received)
+            let (mark, batch) = self.inherit_mark(overlay, &validated.received)?;
+            consumer.batch = batch;
+            Origin::Inherited(mark)
         };
-        let (mut journaled, mut consumer) = (Vec::new(), Consumer::new(xid, hold));
         for message in &validated.received {
             journaled.extend(self.consume(overlay, now, &mut consumer, message)?);
         }

@@ -236,7 +236,10 @@ impl<'a> Sender<'a> {
     fn may_notify(&self, context: StepContext<'_>, queue: &QueueName, notice: &IncomingMessage) -> bool {
         let releases =
             matches!(&notice.body, NewBody::Inline(body) if matches!(Notice::parse(body), Some((Notice::Release, _))));
-        let is_permitted = |queue| releases || self.foreign.is_some() || self.refusal(context, &queue).is_none();
+        let is_permitted = |queue: QueueName| {
+            let may_reply = queue.is_all_temporary() && self.remote.is_some();
+            releases || may_reply || self.foreign.is_some() || self.refusal(context, &queue).is_none()
+        };
         queue.folded() == NOTICES_QUEUE
             && context.state.level() >= TOMBSTONES_LEVEL
             && QueueName::new(notice.properties.label.clone()).is_ok_and(is_permitted)

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use handfast_client::{CommitOutcome, Message, Transaction};
+use handfast_connector::limits::WAIT_MIN;
 use handfast_connector::{Backoff, Guarantee, Run, Stopped, TransactionalSource, async_trait};
 use handfast_db::{Field, NamedFields};
 use handfast_protocol::{TABLE_ROW_HEADER, TableRow};
@@ -25,6 +26,8 @@ pub struct TableSource {
     in_doubt: InDoubtCheck,
     /// See [`TableRow::connection`].
     connection: u64,
+    /// Whether the last batch was refused.
+    was_refused: bool,
 }
 
 #[async_trait]
@@ -56,6 +59,7 @@ impl TransactionalSource for TableSource {
                         run.unless_stopped(sleep(self.every)).await;
                     }
                 }
+                Err(Failure::Retry) if self.was_refused => sleep(WAIT_MIN).await,
                 Err(Failure::Retry) => {}
                 Err(Failure::Wait(reason) | Failure::Full(reason)) => run.wait(&mut backoff, &reason).await,
                 Err(Failure::Schema(reason)) if awaits_repair => run.wait(&mut backoff, &reason).await,
@@ -69,7 +73,7 @@ impl TransactionalSource for TableSource {
 impl TableSource {
     pub fn new(outbox: Outbox, every: Duration, destination: Destination) -> TableSource {
         let in_doubt = InDoubtCheck::default();
-        TableSource { outbox, every, destination, limit: BATCH_ROWS, in_doubt, connection: 0 }
+        TableSource { outbox, every, destination, limit: BATCH_ROWS, in_doubt, connection: 0, was_refused: false }
     }
 
     /// Moves one batch, or returns true if the table is empty. If the database may have failed, `kept` is left empty,
@@ -194,7 +198,13 @@ impl TableSource {
         if let Some(span) = span {
             span.sent(sent.is_ok());
         }
+        let is_first = !std::mem::replace(&mut self.was_refused, sent.is_err());
         let Err(failure) = sent else { return Ok(()) };
+        // The same rows pass once the server has verified the database (O12).
+        if is_first && matches!(failure, Failure::Full(_)) {
+            self.limit = keys.len();
+            return Err(Failure::Retry);
+        }
         self.limit = (keys.len() / 2).max(1);
         Err(match (failure, keys) {
             (Failure::Stop(why), [key]) => self.outbox.unsendable(&Unsendable { key: key.clone(), why }),
