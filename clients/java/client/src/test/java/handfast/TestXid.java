@@ -7,7 +7,7 @@ import javax.transaction.xa.Xid;
 
 /** An xid with readable parts. */
 public record TestXid(int format, String gtrid, String bqual) implements Xid {
-    static TestXid fresh() {
+    public static TestXid fresh() {
         return new TestXid(7, UUID.randomUUID().toString(), "queues");
     }
 

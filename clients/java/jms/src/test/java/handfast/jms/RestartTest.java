@@ -25,6 +25,8 @@ import java.util.List;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
@@ -32,21 +34,36 @@ import org.junit.jupiter.api.io.TempDir;
 /** What connections, listeners and transactions do when the server is killed and comes back. */
 @Timeout(180)
 class RestartTest {
+    private final Topic prices = new HandfastTopic("prices");
+    private TestServer server;
+    private JMSContext context;
+
+    @BeforeEach
+    void start(@TempDir Path directory) throws Exception {
+        server = new TestServer(directory);
+        server.client().createTopic("prices");
+        context = new HandfastConnectionFactory(server.url()).createContext();
+    }
+
+    @AfterEach
+    void stop() {
+        context.close();
+        server.close();
+    }
+
     @Test
-    void listenersGoOnAndATransactionThatHasLostWorkRollsBack(@TempDir Path directory) throws Exception {
+    void listenersGoOnAndATransactionThatHasLostWorkRollsBack() throws Exception {
         BlockingQueue<JMSException> reported = new LinkedBlockingQueue<>();
         BlockingQueue<Message> heard = new LinkedBlockingQueue<>();
         Queue orders = new HandfastQueue("orders");
         Queue shipments = new HandfastQueue("shipments");
-        try (TestServer server = new TestServer(directory);
-                JMSContext listening = new HandfastConnectionFactory(server.url()).createContext();
-                JMSContext working = listening.createContext(JMSContext.SESSION_TRANSACTED)) {
+        try (JMSContext working = context.createContext(JMSContext.SESSION_TRANSACTED)) {
             Handfast client = server.client();
             client.createQueue("orders");
             client.createQueue("shipments");
             client.send("orders", handfast.Message.text("order"));
-            listening.setExceptionListener(reported::add);
-            listening.createConsumer(shipments).setMessageListener(heard::add);
+            context.setExceptionListener(reported::add);
+            context.createConsumer(shipments).setMessageListener(heard::add);
             JMSConsumer consumer = working.createConsumer(orders);
             assertNotNull(consumer.receive());
 
@@ -67,97 +84,78 @@ class RestartTest {
     }
 
     @Test
-    void aSubscriberReportsTheGapAndSubscribesAgain(@TempDir Path directory) throws Exception {
-        Topic prices = new HandfastTopic("prices");
-        try (TestServer server = new TestServer(directory);
-                JMSContext context = new HandfastConnectionFactory(server.url()).createContext()) {
-            server.run("queue", "create", "prices", "--topic");
-            JMSConsumer consumer = context.createConsumer(prices, "region = 'emea'");
-            server.child().close();
-            server.child().start();
+    void aSubscriberReportsTheGapAndSubscribesAgain() throws Exception {
+        JMSConsumer consumer = context.createConsumer(prices, "region = 'emea'");
+        server.child().close();
+        server.child().start();
 
-            String report = assertThrows(JMSRuntimeException.class, consumer::receiveNoWait).getMessage();
-            assertTrue(report.contains("subscribed again"), report);
-            context.createProducer().send(prices, "not selected");
-            context.createProducer().setProperty("region", "emea").send(prices, "selected");
-            ServerFixture.assertDelivery("selected", 1, consumer.receive());
+        String report = assertThrows(JMSRuntimeException.class, consumer::receiveNoWait).getMessage();
+        assertTrue(report.contains("subscribed again"), report);
+        context.createProducer().send(prices, "not selected");
+        context.createProducer().setProperty("region", "emea").send(prices, "selected");
+        ServerFixture.assertDelivery("selected", 1, consumer.receive());
+        consumer.close();
+        assertEquals(List.of(), server.client().subscriptions("prices"));
+    }
+
+    @Test
+    void aSharedSubscriptionKeepsItsMessagesOrReportsTheGap() throws Exception {
+        JMSConsumer resumed = context.createSharedConsumer(prices, "kept");
+        JMSConsumer idle = context.createSharedConsumer(prices, "replaced");
+        server.child().restart();
+
+        assertNull(resumed.receiveNoWait());
+        context.createProducer().send(prices, "first");
+        ServerFixture.await(() -> server.client().queue("prices").messages() == 0);
+        JMSConsumer joined = context.createSharedConsumer(prices, "kept");
+        ServerFixture.assertDelivery("first", 1, joined.receiveNoWait());
+
+        context.createSharedConsumer(prices, "replaced");
+        String report = assertThrows(JMSRuntimeException.class, idle::receiveNoWait).getMessage();
+        assertTrue(report.contains("subscribed again"), report);
+        context.createProducer().send(prices, "second");
+        ServerFixture.assertDelivery("second", 1, idle.receive());
+        for (JMSConsumer consumer : List.of(resumed, joined)) {
             consumer.close();
-            assertEquals(List.of(), server.client().subscriptions("prices"));
         }
+        assertEquals(1, server.client().subscriptions("prices").size());
     }
 
     @Test
-    void aSharedSubscriptionKeepsItsMessagesOrReportsTheGap(@TempDir Path directory) throws Exception {
-        Topic prices = new HandfastTopic("prices");
-        try (TestServer server = new TestServer(directory);
-                JMSContext context = new HandfastConnectionFactory(server.url()).createContext()) {
-            server.client().createTopic("prices");
-            JMSConsumer resumed = context.createSharedConsumer(prices, "kept");
-            JMSConsumer idle = context.createSharedConsumer(prices, "replaced");
-            server.child().restart();
+    void aDurableConsumerTakesItsNameAgainOrFails() throws Exception {
+        context.setClientID("shop");
+        JMSConsumer resumed = context.createSharedDurableConsumer(prices, "kept", "r = 'eu'");
+        JMSConsumer idle = context.createSharedDurableConsumer(prices, "replaced", "r = 'eu'");
+        JMSConsumer unshared = context.createDurableConsumer(prices, "taken");
+        server.child().restart();
 
-            assertNull(resumed.receiveNoWait());
-            context.createProducer().send(prices, "first");
-            ServerFixture.await(() -> server.client().queue("prices").messages() == 0);
-            JMSConsumer joined = context.createSharedConsumer(prices, "kept");
-            ServerFixture.assertDelivery("first", 1, joined.receiveNoWait());
+        assertNull(resumed.receiveNoWait());
+        assertThrows(IllegalStateRuntimeException.class,
+                () -> context.createSharedDurableConsumer(prices, "kept", "r = 'us'"));
+        JMSConsumer second = context.createDurableConsumer(prices, "taken");
+        assertThrows(IllegalStateRuntimeException.class, unshared::receiveNoWait);
+        second.close();
+        assertNull(unshared.receiveNoWait());
 
-            context.createSharedConsumer(prices, "replaced");
-            String report = assertThrows(JMSRuntimeException.class, idle::receiveNoWait).getMessage();
-            assertTrue(report.contains("subscribed again"), report);
-            context.createProducer().send(prices, "second");
-            ServerFixture.assertDelivery("second", 1, idle.receive());
-            for (JMSConsumer consumer : List.of(resumed, joined)) {
-                consumer.close();
-            }
-            assertEquals(1, server.client().subscriptions("prices").size());
-        }
+        JMSConsumer changed = context.createSharedDurableConsumer(prices, "replaced", "r = 'us'");
+        context.createProducer().setProperty("r", "us").send(prices, "us");
+        assertThrows(InvalidDestinationRuntimeException.class, () -> idle.receive(ServerFixture.WAIT));
+        ServerFixture.assertDelivery("us", 1, changed.receive());
+        changed.close();
+        context.unsubscribe("replaced");
     }
 
     @Test
-    void aDurableConsumerTakesItsNameAgainOrFails(@TempDir Path directory) throws Exception {
-        Topic prices = new HandfastTopic("prices");
-        try (TestServer server = new TestServer(directory);
-                JMSContext context = new HandfastConnectionFactory(server.url()).createContext()) {
-            server.client().createTopic("prices");
-            context.setClientID("shop");
-            JMSConsumer resumed = context.createSharedDurableConsumer(prices, "kept", "r = 'eu'");
-            JMSConsumer idle = context.createSharedDurableConsumer(prices, "replaced", "r = 'eu'");
-            JMSConsumer unshared = context.createDurableConsumer(prices, "taken");
-            server.child().restart();
-
-            assertNull(resumed.receiveNoWait());
-            assertThrows(IllegalStateRuntimeException.class,
-                    () -> context.createSharedDurableConsumer(prices, "kept", "r = 'us'"));
-            JMSConsumer second = context.createDurableConsumer(prices, "taken");
-            assertThrows(IllegalStateRuntimeException.class, unshared::receiveNoWait);
-            second.close();
-            assertNull(unshared.receiveNoWait());
-
-            JMSConsumer changed = context.createSharedDurableConsumer(prices, "replaced", "r = 'us'");
-            context.createProducer().setProperty("r", "us").send(prices, "us");
-            assertThrows(InvalidDestinationRuntimeException.class, () -> idle.receive(ServerFixture.WAIT));
-            ServerFixture.assertDelivery("us", 1, changed.receive());
-            changed.close();
-            context.unsubscribe("replaced");
-        }
-    }
-
-    @Test
-    void aListenerReportsTheEndOfItsSubscriptionAfterALostConnection(@TempDir Path directory) throws Exception {
+    void aListenerReportsTheEndOfItsSubscriptionAfterALostConnection() throws Exception {
         BlockingQueue<JMSException> reported = new LinkedBlockingQueue<>();
-        try (TestServer server = new TestServer(directory);
-                JMSContext context = new HandfastConnectionFactory(server.url()).createContext()) {
-            server.client().createTopic("prices");
-            context.setExceptionListener(reported::add);
-            context.createSharedDurableConsumer(new HandfastTopic("prices"), "s").setMessageListener(message -> { });
-            ServerFixture.await(() -> server.client().queue("prices.s").waitingReceives() == 1);
-            server.child().restart();
-            server.client().deleteQueue("prices.s", true);
-            Deadline deadline = Deadline.in(20_000);
-            while (!(reported.poll(100, TimeUnit.MILLISECONDS) instanceof InvalidDestinationException)) {
-                assertFalse(deadline.hasPassed(), "only the lost connection was reported");
-            }
+        context.setExceptionListener(reported::add);
+        context.createSharedDurableConsumer(prices, "s").setMessageListener(message -> { });
+        ServerFixture.await(() -> server.client().queue("prices.s").waitingReceives() == 1);
+        server.child().restart();
+        server.client().deleteQueue("prices.s", true);
+        Deadline deadline = Deadline.in(20_000);
+        while (!(reported.poll(100, TimeUnit.MILLISECONDS) instanceof InvalidDestinationException)) {
+            assertFalse(deadline.hasPassed(), "only the lost connection was reported");
         }
     }
 }

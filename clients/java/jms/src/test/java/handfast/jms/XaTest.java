@@ -1,11 +1,11 @@
 package handfast.jms;
 
-import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertInstanceOf;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import handfast.TestXid;
 import jakarta.jms.IllegalStateRuntimeException;
 import jakarta.jms.JMSException;
 import jakarta.jms.JMSProducer;
@@ -22,7 +22,6 @@ import jakarta.jms.XASession;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
-import java.util.UUID;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
@@ -33,18 +32,28 @@ import java.util.stream.IntStream;
 import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
 import javax.transaction.xa.Xid;
+import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.function.Executable;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 
 /** XA sessions, with the test as the transaction manager. The native client's tests cover the verbs themselves. */
 class XaTest extends ServerFixture {
-    private record Branch(int getFormatId, byte[] getGlobalTransactionId, byte[] getBranchQualifier) implements Xid {}
+    private final XAJMSContext context = factory.createXAContext();
+    private final XAResource resource = context.getXAResource();
 
-    private static Xid newXid() {
-        return new Branch(1, UUID.randomUUID().toString().getBytes(UTF_8), new byte[1]);
+    @AfterEach
+    void closeContext() {
+        context.close();
+    }
+
+    private static void assertRolledBack(Executable verb) {
+        assertEquals(XAException.XA_RBROLLBACK, assertThrows(XAException.class, verb).errorCode);
     }
 
     private static Xid start(XAResource resource) throws XAException {
-        Xid xid = newXid();
+        Xid xid = TestXid.fresh();
         resource.start(xid, XAResource.TMNOFLAGS);
         return xid;
     }
@@ -90,9 +99,7 @@ class XaTest extends ServerFixture {
             Xid xid = start(xa.getXAResource());
             xa.createConsumer(queue).receive(WAIT);
             ((JmsSession) xa.getSession()).work().refuse(joined, replaced);
-            XAResource resource = xa.getXAResource();
-            XAException ended = assertThrows(XAException.class, () -> resource.end(xid, XAResource.TMSUCCESS));
-            assertEquals(XAException.XA_RBROLLBACK, ended.errorCode);
+            assertRolledBack(() -> xa.getXAResource().end(xid, XAResource.TMSUCCESS));
 
             JmsSession local = (JmsSession) own.createSession(JmsSession.SESSION_TRANSACTED);
             local.createConsumer(queue).receive(WAIT);
@@ -118,7 +125,7 @@ class XaTest extends ServerFixture {
     void aThreadEnlistsMoreSessionsThanABranchHasConnections() throws Exception {
         List<String> texts = IntStream.range(0, 70).mapToObj(Integer::toString).toList();
         try (XAConnection pooled = factory.createXAConnection()) {
-            Xid xid = newXid();
+            Xid xid = TestXid.fresh();
             List<XAResource> resources = sendInSessions(pooled, xid, texts);
             for (XAResource resource : resources) {
                 resource.end(xid, XAResource.TMSUCCESS);
@@ -131,94 +138,71 @@ class XaTest extends ServerFixture {
     @Test
     void theFailureOfOneSessionRollsBackAllOfItsBranch() throws Exception {
         try (XAConnection pooled = factory.createXAConnection()) {
-            Xid xid = newXid();
+            Xid xid = TestXid.fresh();
             List<XAResource> resources = sendInSessions(pooled, xid, List.of("a", "b", "c", "d"));
             resources.get(0).end(xid, XAResource.TMSUCCESS);
             resources.get(1).end(xid, XAResource.TMFAIL);
             resources.get(2).end(xid, XAResource.TMFAIL);
-            assertEquals(XAException.XA_RBROLLBACK,
-                    assertThrows(XAException.class, () -> resources.get(3).end(xid, XAResource.TMSUCCESS)).errorCode);
-            assertEquals(XAException.XA_RBROLLBACK,
-                    assertThrows(XAException.class, () -> resources.get(0).commit(xid, true)).errorCode);
+            assertRolledBack(() -> resources.get(3).end(xid, XAResource.TMSUCCESS));
+            assertRolledBack(() -> resources.get(0).commit(xid, true));
         }
         assertEquals(0, count(queue));
     }
 
     @Test
     void outsideOfABranchASendCommitsAloneAndOnlyATemporaryQueueDelivers() throws Exception {
-        try (XAJMSContext context = factory.createXAContext()) {
-            Queue replies = context.createTemporaryQueue();
-            context.createProducer().send(queue, "a").send(replies, "b");
-            assertThrows(IllegalStateRuntimeException.class, context.createConsumer(queue)::receiveNoWait);
-            assertEquals("b", context.createConsumer(replies).receiveBody(String.class, WAIT));
-            assertEquals(List.of(1L, 0L), List.of(count(queue), count(replies)));
-            assertThrows(TransactionInProgressRuntimeException.class, context::rollback);
-        }
+        Queue replies = context.createTemporaryQueue();
+        context.createProducer().send(queue, "a").send(replies, "b");
+        assertThrows(IllegalStateRuntimeException.class, context.createConsumer(queue)::receiveNoWait);
+        assertEquals("b", context.createConsumer(replies).receiveBody(String.class, WAIT));
+        assertEquals(List.of(1L, 0L), List.of(count(queue), count(replies)));
+        assertThrows(TransactionInProgressRuntimeException.class, context::rollback);
     }
 
     @Test
     void aRefusedSendRollsBackItsBranch() throws Exception {
         for (Queue refusing : List.of(newQueue(Map.of("closed", "sends")), new HandfastQueue("missing"))) {
-            try (XAJMSContext context = factory.createXAContext()) {
-                Xid xid = start(context.getXAResource());
-                assertThrows(JMSRuntimeException.class, () -> context.createProducer().send(refusing, "never"));
-                assertEquals(XAException.XA_RBROLLBACK, assertThrows(XAException.class,
-                        () -> context.getXAResource().end(xid, XAResource.TMSUCCESS)).errorCode);
-            }
+            Xid xid = start(resource);
+            assertThrows(JMSRuntimeException.class, () -> context.createProducer().send(refusing, "never"));
+            assertRolledBack(() -> resource.end(xid, XAResource.TMSUCCESS));
+            resource.rollback(xid);
         }
     }
 
     @Test
     void aSendAfterTheManagersTimeoutDoesNotCommitAlone() throws Exception {
-        try (XAJMSContext context = factory.createXAContext()) {
-            XAResource resource = context.getXAResource();
-            Xid xid = start(resource);
-            background(() -> {
-                resource.end(xid, XAResource.TMFAIL);
-                resource.rollback(xid);
-                return null;
-            }).get();
-            JMSProducer producer = context.createProducer();
-            for (int attempt = 1; attempt <= 2; attempt++) {
-                assertThrows(TransactionRolledBackRuntimeException.class, () -> producer.send(queue, "a"));
-            }
-            assertEquals(0, count(queue));
-
-            Xid next = start(resource);
-            resource.end(next, XAResource.TMSUCCESS);
-            resource.commit(next, true);
-            producer.send(queue, "b");
-            assertEquals(List.of("b"), texts(queue));
+        Xid xid = start(resource);
+        background(() -> {
+            resource.end(xid, XAResource.TMFAIL);
+            resource.rollback(xid);
+            return null;
+        }).get();
+        JMSProducer producer = context.createProducer();
+        for (int attempt = 1; attempt <= 2; attempt++) {
+            assertThrows(TransactionRolledBackRuntimeException.class, () -> producer.send(queue, "a"));
         }
+        assertEquals(0, count(queue));
+
+        Xid next = start(resource);
+        resource.end(next, XAResource.TMSUCCESS);
+        resource.commit(next, true);
+        producer.send(queue, "b");
+        assertEquals(List.of("b"), texts(queue));
     }
 
-    @Test
-    void aTimeoutAlsoRefusesTheOtherThreadsThatHaveWorkedInTheBranch() throws Exception {
-        try (XAJMSContext context = factory.createXAContext()) {
-            XAResource resource = context.getXAResource();
-            Xid xid = background(() -> start(resource)).get();
-            JMSProducer producer = context.createProducer().send(queue, "in the branch");
-            background(() -> {
-                resource.rollback(xid);
-                return null;
-            }).get();
-            assertThrows(TransactionRolledBackRuntimeException.class, () -> producer.send(queue, "late"));
-            assertEquals(0, count(queue));
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void aTimeoutAlsoRefusesOtherThreadsThanTheOneThatHasStartedTheBranch(boolean hasWorked) throws Exception {
+        Xid xid = background(() -> start(resource)).get();
+        if (hasWorked) {
+            context.createProducer().send(queue, "in the branch");
         }
-    }
-
-    @Test
-    void aTimeoutRefusesAThreadThatHasNotYetWorkedInTheBranch() throws Exception {
-        try (XAJMSContext context = factory.createXAContext()) {
-            XAResource resource = context.getXAResource();
-            Xid xid = background(() -> start(resource)).get();
-            background(() -> {
-                resource.rollback(xid);
-                return null;
-            }).get();
-            assertThrows(TransactionRolledBackRuntimeException.class, () -> context.createProducer().send(queue, "a"));
-            assertEquals(0, count(queue));
-        }
+        background(() -> {
+            resource.rollback(xid);
+            return null;
+        }).get();
+        assertThrows(TransactionRolledBackRuntimeException.class, () -> context.createProducer().send(queue, "late"));
+        assertEquals(0, count(queue));
     }
 
     /** pooled-jms resets the listener of each session that it takes back, and closes the session if that fails. */
@@ -241,19 +225,17 @@ class XaTest extends ServerFixture {
     @Test
     void aWaitingListenerReceivesInTheBranchThatStarts() throws Exception {
         BlockingQueue<Message> heard = new LinkedBlockingQueue<>();
-        try (XAJMSContext context = factory.createXAContext()) {
-            CompletableFuture<JMSException> refusal = new CompletableFuture<>();
-            context.setExceptionListener(refusal::complete);
-            context.createConsumer(queue).setMessageListener(heard::add);
-            assertTrue(refusal.get().getMessage().contains("no branch"));
-            Xid xid = start(context.getXAResource());
-            send(queue, "order");
-            assertDelivery("order", 1, heard.take());
-            context.stop();
-            context.getXAResource().end(xid, XAResource.TMSUCCESS);
-            context.getXAResource().rollback(xid);
-            assertEquals(List.of("order"), texts(queue));
-        }
+        CompletableFuture<JMSException> refusal = new CompletableFuture<>();
+        context.setExceptionListener(refusal::complete);
+        context.createConsumer(queue).setMessageListener(heard::add);
+        assertTrue(refusal.get().getMessage().contains("no branch"));
+        Xid xid = start(resource);
+        send(queue, "order");
+        assertDelivery("order", 1, heard.take());
+        context.stop();
+        resource.end(xid, XAResource.TMSUCCESS);
+        resource.rollback(xid);
+        assertEquals(List.of("order"), texts(queue));
     }
 
     @Test
@@ -261,19 +243,18 @@ class XaTest extends ServerFixture {
         Queue shipments = newQueue(Map.of());
         BlockingQueue<Message> heard = new LinkedBlockingQueue<>();
         send(queue, "first");
-        try (XAJMSContext context = factory.createXAContext()) {
-            Xid xid = start(context.getXAResource());
-            context.createConsumer(queue).setMessageListener(message -> {
-                context.createProducer().send(shipments, message);
-                heard.add(message);
-            });
-            heard.take();
-            awaitWaitingReceive();
-            context.createProducer().send(shipments, "beside the listener");
-            context.getXAResource().end(xid, XAResource.TMSUCCESS);
-            assertEquals(0, count(shipments));
-            context.getXAResource().commit(xid, true);
-        }
+        Xid xid = start(resource);
+        context.createConsumer(queue).setMessageListener(message -> {
+            context.createProducer().send(shipments, message);
+            heard.add(message);
+        });
+        heard.take();
+        awaitWaitingReceive();
+        context.createProducer().send(shipments, "beside the listener");
+        resource.end(xid, XAResource.TMSUCCESS);
+        assertEquals(0, count(shipments));
+        resource.commit(xid, true);
+        context.close();
         assertEquals(List.of("first", "beside the listener"), texts(shipments));
         assertEquals(0, count(queue));
     }
@@ -284,18 +265,16 @@ class XaTest extends ServerFixture {
         BlockingQueue<Message> heard = new LinkedBlockingQueue<>();
         Thread manager = Thread.currentThread();
         send(queue, "order");
-        try (XAJMSContext context = factory.createXAContext()) {
-            Xid xid = start(context.getXAResource());
-            context.createConsumer(queue).setMessageListener(message -> Errors.runUnchecked(() -> {
-                heard.add(message);
-                await(() -> manager.getState() == Thread.State.TIMED_WAITING);
-                context.createProducer().send(shipments, message);
-            }));
-            heard.take();
-            context.getXAResource().end(xid, XAResource.TMSUCCESS);
-            context.stop();
-            context.getXAResource().rollback(xid);
-        }
+        Xid xid = start(resource);
+        context.createConsumer(queue).setMessageListener(message -> Errors.runUnchecked(() -> {
+            heard.add(message);
+            await(() -> manager.getState() == Thread.State.TIMED_WAITING);
+            context.createProducer().send(shipments, message);
+        }));
+        heard.take();
+        resource.end(xid, XAResource.TMSUCCESS);
+        context.stop();
+        resource.rollback(xid);
         assertEquals(List.of(List.of("order"), List.of()), List.of(texts(queue), texts(shipments)));
     }
 
@@ -306,7 +285,7 @@ class XaTest extends ServerFixture {
         private final CompletableFuture<JMSProducer> sent;
 
         /** Returns when the listener is running. */
-        SlowListener(XAJMSContext context) throws Exception {
+        SlowListener() throws Exception {
             CompletableFuture<Message> heard = new CompletableFuture<>();
             sent = heard.thenApply(message -> {
                 mayGoOn.completeOnTimeout(null, WAIT, TimeUnit.MILLISECONDS).join();
@@ -327,62 +306,51 @@ class XaTest extends ServerFixture {
 
     @Test
     void anEndWaitsForASlowListener() throws Exception {
-        try (XAJMSContext context = factory.createXAContext()) {
-            Xid xid = start(context.getXAResource());
-            SlowListener listener = new SlowListener(context);
-            listener.mayGoOn.completeOnTimeout(null, 2_500, TimeUnit.MILLISECONDS);
-            context.getXAResource().end(xid, XAResource.TMSUCCESS);
-            listener.sent.get();
-            assertEquals(0, count(listener.shipments));
-            context.getXAResource().commit(xid, true);
-            assertEquals(List.of(0L, 1L), List.of(count(queue), count(listener.shipments)));
-        }
+        Xid xid = start(resource);
+        SlowListener listener = new SlowListener();
+        listener.mayGoOn.completeOnTimeout(null, 2_500, TimeUnit.MILLISECONDS);
+        resource.end(xid, XAResource.TMSUCCESS);
+        listener.sent.get();
+        assertEquals(0, count(listener.shipments));
+        resource.commit(xid, true);
+        assertEquals(List.of(0L, 1L), List.of(count(queue), count(listener.shipments)));
     }
 
     @Test
     void aBranchRollsBackIfItsListenerOutlastsTheTimeout() throws Exception {
-        try (XAJMSContext context = factory.createXAContext()) {
-            XAResource resource = context.getXAResource();
-            resource.setTransactionTimeout(1);
-            Xid xid = start(resource);
-            SlowListener listener = new SlowListener(context);
-            assertEquals(XAException.XA_RBROLLBACK,
-                    assertThrows(XAException.class, () -> resource.end(xid, XAResource.TMSUCCESS)).errorCode);
-            listener.assertSendIsRefused();
-        }
+        resource.setTransactionTimeout(1);
+        Xid xid = start(resource);
+        SlowListener listener = new SlowListener();
+        assertRolledBack(() -> resource.end(xid, XAResource.TMSUCCESS));
+        listener.assertSendIsRefused();
     }
 
     @Test
     void aListenerWhoseBranchIsRolledBackDoesNotSendInTheNextOne() throws Exception {
-        try (XAJMSContext context = factory.createXAContext()) {
-            XAResource resource = context.getXAResource();
-            Xid xid = start(resource);
-            SlowListener listener = new SlowListener(context);
-            resource.rollback(xid);
-            Xid next = start(resource);
-            listener.assertSendIsRefused();
-            resource.rollback(next);
-        }
+        Xid xid = start(resource);
+        SlowListener listener = new SlowListener();
+        resource.rollback(xid);
+        Xid next = start(resource);
+        listener.assertSendIsRefused();
+        resource.rollback(next);
     }
 
     @Test
     void aListenerEndsItsOwnBranchAndStartsTheNext() throws Exception {
         Queue shipments = newQueue(Map.of());
         send(queue, "order");
-        try (XAJMSContext context = factory.createXAContext()) {
-            XAResource resource = context.getXAResource();
-            Xid first = start(resource);
-            FutureTask<Xid> call = new FutureTask<>(() -> {
-                context.createProducer().send(shipments, "committed");
-                resource.end(first, XAResource.TMSUCCESS);
-                resource.commit(first, true);
-                Xid next = start(resource);
-                context.createProducer().send(shipments, "rolled back");
-                return next;
-            });
-            context.createConsumer(queue).setMessageListener(message -> call.run());
-            resource.rollback(call.get());
-        }
+        Xid first = start(resource);
+        FutureTask<Xid> call = new FutureTask<>(() -> {
+            context.createProducer().send(shipments, "committed");
+            resource.end(first, XAResource.TMSUCCESS);
+            resource.commit(first, true);
+            Xid next = start(resource);
+            context.createProducer().send(shipments, "rolled back");
+            return next;
+        });
+        context.createConsumer(queue).setMessageListener(message -> call.run());
+        resource.rollback(call.get());
+        context.close();
         assertEquals(List.of(List.of(), List.of("committed")), List.of(texts(queue), texts(shipments)));
     }
 }
