@@ -26,47 +26,41 @@ final class DatabaseBranch {
     volatile Statement latest;
 
     private final boolean borrowed;
-    /** Completes with whether the timeout has come before the end. */
-    private final CompletableFuture<Boolean> timer = new CompletableFuture<>();
+    /** Completes at the timeout, unless the end has cancelled it. */
+    private final CompletableFuture<Void> timer = new CompletableFuture<>();
     private boolean isTimerStopped;
     private JdbcDriver driver;
     private Script script;
     private boolean autoCommit;
     private int networkTimeout;
-    private List<Exception> undoErrors = List.of();
     /** The application may run statements: the transaction is open, and Handfast has not begun to end it. */
     private volatile boolean isWorking;
     /** Handfast has committed, prepared or rolled back, and the connection is the application's again. */
     private volatile boolean ended;
     private volatile boolean lost;
-    private boolean gone;
-    private boolean givenAway;
-
-    private DatabaseBranch(Enlisted enlisted, Connection connection, boolean borrowed, Isolation isolation) {
-        this.enlisted = enlisted;
-        this.connection = connection;
-        this.borrowed = borrowed;
-        this.isolation = isolation;
-    }
+    /** The result of {@link #howEndedByProgram} before the rollback. */
+    private String endedByProgram;
 
     /** Checks that the connection leads to the registered database (P3), and begins the work there. */
-    static DatabaseBranch join(Enlisted enlisted, Work.Lender lender, boolean borrowed, Isolation isolation)
-            throws SQLException {
+    DatabaseBranch(Enlisted enlisted, Work.Lender lender, boolean borrowed, Isolation isolation) throws SQLException {
         if (!enlisted.answer().has(Wire.Enlisted.SCRIPT)) {
             throw enlisted.isNoKindFor(enlisted.kind().startsWith("odbc-")
                 ? "join; for ODBC, begin and commit the transaction yourself, and use within" : "join");
         }
-        DatabaseBranch branch = new DatabaseBranch(enlisted, lender.lend(), borrowed, isolation);
+        this.enlisted = enlisted;
+        this.borrowed = borrowed;
+        this.isolation = isolation;
+        connection = lender.lend();
         try {
-            branch.check();
-            branch.open();
+            check();
+            open();
         } catch (SQLException | RuntimeException error) {
-            branch.ended = true;
-            branch.release();
+            ended = true;
+            release();
             throw error;
         }
-        branch.startTimer();
-        return branch;
+        timer.completeOnTimeout(null, enlisted.leftMs() + CUT_OFF_GRACE, TimeUnit.MILLISECONDS)
+            .thenRun(() -> Server.background("timeout", this::cutOff));
     }
 
     private void check() throws SQLException {
@@ -121,23 +115,15 @@ final class DatabaseBranch {
         return JoinException.misuse("the connection given for " + name() + " " + why);
     }
 
-    private void startTimer() {
-        timer.completeOnTimeout(true, enlisted.leftMs() + CUT_OFF_GRACE, TimeUnit.MILLISECONDS).thenAccept(isLate -> {
-            if (isLate) {
-                Server.background("timeout", this::cutOff);
-            }
-        });
-    }
-
     /** Precedes the end. Afterwards the connection is either lost or left alone. */
     synchronized void stopTimer() {
         isTimerStopped = true;
-        timer.complete(false);
+        timer.cancel(false);
     }
 
     /** Ends the session, which frees its locks (P181). A database may go on with a statement on a closed socket. */
     private synchronized void cutOff() {
-        if (isTimerStopped || isGivenAway()) {
+        if (isTimerStopped || howEndedByProgram() != null) {
             return;
         }
         Server.LOG.log(System.Logger.Level.WARNING, "a transaction has timed out; ending its session at " + name());
@@ -176,10 +162,12 @@ final class DatabaseBranch {
         return script.lists().has(Wire.Script.MARK);
     }
 
-    /** Returns whether the database may have dropped the connection for a value's size, which escaping can double. */
-    boolean mayBeTooLarge(long receivedBytes) {
+    /** Describes the loss of the connection, perhaps for the size of a value, which escaping can double. */
+    Encoder describeLoss(long receivedBytes) {
         long max = script.lists().number(Wire.Script.STATEMENT_BYTES_MAX);
-        return max > 0 && 2 * receivedBytes > max;
+        int condition = max > 0 && 2 * receivedBytes > max
+            ? Wire.DatabaseErrorCondition.OVERSIZED : Wire.DatabaseErrorCondition.CONNECTION;
+        return new Encoder().text(Wire.DatabaseError.RESOURCE, name()).number(Wire.DatabaseError.CONDITION, condition);
     }
 
     boolean isAlwaysSerializable() {
@@ -198,18 +186,10 @@ final class DatabaseBranch {
         return lost;
     }
 
-    /** Returns whether the rollback has found that code outside of the wrapper had ended the transaction. */
-    boolean isGone() {
-        return gone;
-    }
-
-    /** Returns whether the application has closed the connection, or has returned it to its pool, before the end. */
-    boolean isGivenAway() {
-        return givenAway || !ended && !lost && isClosed();
-    }
-
-    List<Exception> undoErrors() {
-        return undoErrors;
+    /** Returns how code outside of the wrapper has ended the transaction, as by returning it to a pool, or null. */
+    String howEndedByProgram() {
+        return endedByProgram == null && !ended && !lost && isClosed() ? "has had its connection closed"
+            : endedByProgram;
     }
 
     /** Checks the work, and writes the marker row unless it is early (P11). A two-phase database also prepares. */
@@ -241,15 +221,15 @@ final class DatabaseBranch {
     /** Afterwards nothing more can commit, because a failed rollback closes the connection (P21). */
     void endByRollback() {
         if (ended || isClosed()) {
-            givenAway = isGivenAway();
+            endedByProgram = howEndedByProgram();
             ended = true;
             return;
         }
-        gone = isWorking && driver.hasEnded();
+        endedByProgram = isWorking && driver.hasEnded() ? "has ended without Handfast" : null;
         isWorking = false;
         try {
             limitWaits(ANSWERED_WITHIN);
-            undoErrors = script.attempt(Wire.Script.UNDO, driver::execute);
+            enlisted.undoErrors().addAll(script.attempt(Wire.Script.UNDO, driver::execute));
             run(script.of(Wire.Script.ROLL_BACK), 0);
             leave();
         } catch (SQLException error) {

@@ -26,8 +26,9 @@ record DatabaseErrors(List<Enlisted> resources, boolean hidesText) {
     private static final int MESSAGE_BYTES_MAX = 1_000;
     private static final Pattern MYSQL_TYPE = Pattern.compile("(java\\.sql|com\\.mysql|org\\.mariadb)\\.");
     private static final Pattern ORACLE_CODE = Pattern.compile("\\bORA-\\d{5}:");
-    /** The word with which a check of the script fails. */
-    private static final Pattern CHECK = Pattern.compile("handfast_[a-z_]+");
+    /** The texts with which a check of the script and a probe fail. */
+    private static final Pattern CHECK = Pattern.compile(
+        "handfast_[a-z_]+|this is a copy of the database that the Handfast server uses, in transaction \\d+");
 
     /** Describes an error and its causes. {@code step} is a {@code Wire.DatabaseErrorStep}. */
     List<Encoder> of(Throwable error, int step) {
@@ -73,12 +74,6 @@ record DatabaseErrors(List<Enlisted> resources, boolean hidesText) {
     private static boolean isConflict(Throwable error) {
         return Stream.<Class<?>>iterate(error.getClass(), Objects::nonNull, Class::getSuperclass)
             .anyMatch(type -> type.getSimpleName().matches(".*Optimistic(Entity)?Lock.*|StaleStateException"));
-    }
-
-    static Encoder ofLost(DatabaseBranch database, long receivedBytes) {
-        return new Encoder().text(Wire.DatabaseError.RESOURCE, database.name()).number(Wire.DatabaseError.CONDITION,
-            database.mayBeTooLarge(receivedBytes) ? Wire.DatabaseErrorCondition.OVERSIZED
-                : Wire.DatabaseErrorCondition.CONNECTION);
     }
 
     private Encoder describe(SQLException error, int step) {

@@ -2,12 +2,11 @@ package handfast;
 
 import java.sql.SQLException;
 import java.sql.SQLTimeoutException;
-import java.util.ArrayList;
 import java.util.Collection;
 import java.util.List;
 import java.util.concurrent.TimeoutException;
-import java.util.function.BiConsumer;
 import java.util.function.Supplier;
+import java.util.stream.Stream;
 
 /**
  * Commits or rolls back one transaction. A commit has four steps.
@@ -47,8 +46,8 @@ final class Ending {
     /** Why the last resource's commit has failed, or null. */
     private SQLException commitError;
     private boolean prepared;
-    /** While a framework's transaction is open, the server could not answer a rollback. */
-    private boolean preparing;
+    /** Until the end, a framework's transaction is open, and the server could not answer a rollback. */
+    private boolean preparing = true;
     private boolean hasCheckedMarker;
     /** The verdict on a failed prepare, which waits for the end of the transaction. */
     private Verdict postponed;
@@ -67,6 +66,11 @@ final class Ending {
         this.within = within;
         this.hasBatch = hasBatch;
         this.hidesErrors = hidesErrors;
+    }
+
+    /** Precedes every step but those of the prepare. */
+    void beginEnd() {
+        preparing = false;
     }
 
     boolean hasCommitted() {
@@ -143,18 +147,10 @@ final class Ending {
 
     /** Leaves the decision to the framework's transaction. After an exception, the framework must roll back. */
     void prepare(List<Encoder> sends) {
-        preparing = true;
-        try {
-            rejectIfEnded();
-            finish();
-            RolledBackException failure = close(delegate(sends));
-            if (failure != null) {
-                throw failure;
-            }
-            prepared = true;
-        } finally {
-            preparing = false;
-        }
+        rejectIfEnded();
+        finish();
+        close(delegate(sends));
+        prepared = true;
     }
 
     /**
@@ -167,15 +163,13 @@ final class Ending {
         }
         Verdict before = postponed;
         hasCheckedMarker = true;
-        preparing = true;
         try {
-            RolledBackException gone = checkMarker();
+            close(checkMarker());
+        } catch (RolledBackException gone) {
             if (isRejected()) {
                 throw gone;
             }
             postponed = before;
-        } finally {
-            preparing = false;
         }
     }
 
@@ -183,25 +177,24 @@ final class Ending {
         return postponed != null && postponed.blame() == Blame.REJECT;
     }
 
-    /** Returns null unless the marker row may be gone. */
-    private RolledBackException checkMarker() {
-        Fields open;
+    /** Returns the closing SQL, which is empty if the server has not answered. */
+    private List<String> checkMarker() {
         try {
             Encoder check = new Encoder().text(Wire.CheckMarker.GTRID, id).flag(Wire.CheckMarker.PROBES, true);
-            open = session.ask(Ask.CHECK_MARKER, check, Session.PATIENCE);
+            return session.ask(Ask.CHECK_MARKER, check, Session.PATIENCE).texts(Wire.MarkerOpen.SQL);
         } catch (RequestException error) {
-            return RefusedException.has(error, Wire.RefusalCode.MARKER_ABSENT) ? markerIsGone(null) : null;
+            if (RefusedException.has(error, Wire.RefusalCode.MARKER_ABSENT)) {
+                throw markerIsGone(null);
+            }
+            return List.of();
         }
-        return close(open.texts(Wire.MarkerOpen.SQL));
     }
 
-    /** Runs the closing SQL, and returns null if that works. */
-    private RolledBackException close(List<String> closing) {
+    private void close(List<String> closing) {
         try {
             within.run(closing);
-            return null;
         } catch (Exception error) {
-            return closingFailed(error);
+            throw closingFailed(error);
         }
     }
 
@@ -258,9 +251,8 @@ final class Ending {
     }
 
     private RolledBackException databaseFailed(Exception error) {
-        String failure = "the database's transaction has failed in the body of within";
-        Verdict verdict = errorsOf(within.enlisted).verdict(failure, error, Wire.DatabaseErrorStep.COMMIT);
-        return rollBackFor(failure, error, verdict);
+        return rollBackFor(within.enlisted, "the database's transaction has failed in the body of within", error,
+            Wire.DatabaseErrorStep.COMMIT);
     }
 
     /** Ends a client's {@code within} by a rollback, or for null without any request. */
@@ -269,7 +261,7 @@ final class Ending {
             outcome = Outcome.COMMITTED;
         } else {
             rollBackDatabases();
-            requestRollback(postponed != null ? postponed : hasBatch ? verdict.forBatch() : verdict, true);
+            requestRollback(postponed != null ? postponed : forMessages(verdict), true);
         }
     }
 
@@ -408,7 +400,10 @@ final class Ending {
             try {
                 database.finish();
             } catch (SQLException error) {
-                throw failed(database, error);
+                rollBackDatabases();
+                rejectIfEnded();
+                throw rollBackFor(
+                    database.enlisted, database.name() + " could not commit", error, Wire.DatabaseErrorStep.CLOSE);
             }
         }
         for (RemoteBranch remote : remotes) {
@@ -427,16 +422,9 @@ final class Ending {
         return new RolledBackException("rolled back: " + error.getMessage(), id, error.isRetryable(), error);
     }
 
-    private RolledBackException failed(DatabaseBranch database, SQLException error) {
-        rollBackDatabases();
-        rejectIfEnded();
-        String failure = database.name() + " could not commit";
-        Verdict verdict = errorsOf(database.enlisted).verdict(failure, error, Wire.DatabaseErrorStep.CLOSE);
-        return rollBackFor(failure, error, verdict);
-    }
-
-    private RolledBackException rollBackFor(String failure, Exception error, Verdict verdict) {
-        tell(verdict);
+    private RolledBackException rollBackFor(Enlisted resource, String failure, Exception error, int step) {
+        Verdict verdict = errorsOf(resource).verdict(failure, error, step);
+        tell(forMessages(verdict));
         if (preparing) {
             ruling = Ruling.ask(session, verdict);
         }
@@ -448,11 +436,7 @@ final class Ending {
     void rollBack(Supplier<Verdict> verdict) {
         rollBackDatabases();
         rejectIfEnded();
-        if (postponed == null) {
-            tell(verdict.get());
-        } else {
-            tellAll(postponed);
-        }
+        tell(postponed != null ? postponed : forMessages(verdict.get()));
     }
 
     /** The coordinator rolls back those that have prepared. */
@@ -462,8 +446,7 @@ final class Ending {
 
     private void rejectIfEnded() {
         for (DatabaseBranch database : databases) {
-            if (database.isGone() || database.isGivenAway()) {
-                String how = database.isGone() ? "has ended without Handfast" : "has had its connection closed";
+            if (database.howEndedByProgram() instanceof String how) {
                 rollBackDatabases();
                 throw reject("the transaction at " + database.name() + " " + how + ". Committed rows stay, "
                     + DEAD_LETTERED + "; " + LEAVE_IT);
@@ -473,16 +456,16 @@ final class Ending {
 
     /** Dead-letters the received messages, also of a batch, because another delivery would write their rows again. */
     private RolledBackException reject(String text) {
-        tellAll(new Verdict(Blame.REJECT, text));
+        tell(new Verdict(Blame.REJECT, text));
         return new RolledBackException(text, id, false, null);
     }
 
-    private void tell(Verdict verdict) {
-        tellAll(hasBatch ? verdict.forBatch() : verdict);
+    private Verdict forMessages(Verdict verdict) {
+        return hasBatch ? verdict.forBatch() : verdict;
     }
 
     /** With an early marker the rollback is only a request, which the state of the marker row can overrule. */
-    private void tellAll(Verdict verdict) {
+    private void tell(Verdict verdict) {
         if (preparing) {
             postponed = verdict;
             return;
@@ -534,16 +517,11 @@ final class Ending {
         }
     }
 
-    /** The errors of a rollback tell the server of writes that it has not undone. */
     private List<Encoder> undoFacts() {
-        List<Encoder> facts = new ArrayList<>();
-        BiConsumer<Enlisted, List<Exception>> add = (resource, errors) ->
-            errors.forEach(error -> facts.addAll(errorsOf(resource).of(error, Wire.DatabaseErrorStep.ROLL_BACK)));
-        databases.forEach(database -> add.accept(database.enlisted, database.undoErrors()));
-        if (within != null) {
-            add.accept(within.enlisted, within.undoErrors());
-        }
-        return facts;
+        return Stream.concat(databases.stream().map(each -> each.enlisted),
+                Stream.ofNullable(within).map(each -> each.enlisted))
+            .flatMap(resource -> resource.undoErrors().stream()
+                .flatMap(error -> errorsOf(resource).of(error, Wire.DatabaseErrorStep.ROLL_BACK).stream())).toList();
     }
 
     private DatabaseErrors errorsOf(Enlisted resource) {

@@ -1,13 +1,16 @@
 package handfast;
 
+import java.util.List;
+
 /**
  * A resource that the coordinator has added to a transaction.
  *
  * @param answer the {@code Enlisted}
  * @param deadline when the transaction times out, by {@link Clock}
  * @param waitsEnd when the join gives up waiting for the resource
+ * @param undoErrors the errors of the rollback, which tell the server of writes that it has not undone
  */
-record Enlisted(Fields answer, long deadline, long waitsEnd) {
+record Enlisted(Fields answer, long deadline, long waitsEnd, List<Exception> undoErrors) {
     String name() {
         return resource().text(Wire.Resource.NAME);
     }
@@ -16,15 +19,7 @@ record Enlisted(Fields answer, long deadline, long waitsEnd) {
         return resource().text(Wire.Resource.KIND);
     }
 
-    String address() {
-        return resource().text(Wire.Resource.ADDRESS);
-    }
-
-    byte[] resourceId() {
-        return resource().bytes(Wire.Resource.RESOURCE_ID);
-    }
-
-    private Fields resource() {
+    Fields resource() {
         return answer.message(Wire.Enlisted.RESOURCE);
     }
 

@@ -153,7 +153,7 @@ public final class Handfast implements AutoCloseable {
         Objects.requireNonNull(body, "body");
         Transaction tx = begin();
         try {
-            Unjoined.checkWithin(resource);
+            Unjoined.checkWithin(resource, executor);
             return tx.within(resource, executor, () -> body.apply(tx));
         } catch (Throwable error) {
             Consumer<Throwable> observer = WITHIN_OBSERVER.get();
@@ -435,7 +435,7 @@ public final class Handfast implements AutoCloseable {
      * reconnects, until it is closed.
      */
     public Watch watch(Consumer<? super RequestException> listener) {
-        return Watch.open(server, Objects.requireNonNull(listener, "listener"));
+        return new Watch(server, Objects.requireNonNull(listener, "listener"));
     }
 
     /** Closes the idle connections, and ends the temporary queues. Other connections close when their work ends. */

@@ -19,12 +19,13 @@ final class JoinedConnection implements InvocationHandler {
     private static final String INVALID_STATE = "25000";
     /** No guard refuses this at MySQL, or at SQLite without foreign keys. */
     private static final Pattern COMMIT = Pattern.compile("(?i)\\s*(commit|end)\\b");
+    /** MariaDB refuses this in an XA transaction, and keeps the rows. */
+    private static final Pattern ROLLBACK = Pattern.compile("(?i)\\s*rollback(\\s+work)?[\\s;]*");
 
     private final DatabaseBranch branch;
     private final Object target;
     private final Consumer<SQLException> failures;
     private Connection wrapper;
-    /** Null for a statement. */
     private Consumer<SQLException> rollbacks;
 
     private JoinedConnection(DatabaseBranch branch, Object target, Consumer<SQLException> failures) {
@@ -115,6 +116,7 @@ final class JoinedConnection implements InvocationHandler {
     private Object wrapStatement(Object statement, Class<?> type) {
         JoinedConnection handler = new JoinedConnection(branch, statement, failures);
         handler.wrapper = wrapper;
+        handler.rollbacks = rollbacks;
         return handler.proxy(type);
     }
 
@@ -128,6 +130,9 @@ final class JoinedConnection implements InvocationHandler {
                 if (wasOpen) {
                     branch.noteFailure();
                     branch.noteStatement();
+                }
+                if (arguments != null && arguments[0] instanceof String sql && ROLLBACK.matcher(sql).matches()) {
+                    rollbacks.accept(error);
                 }
                 failures.accept(error);
             }

@@ -27,13 +27,14 @@ final class RemoteBranch {
         }
         Session session;
         try {
-            session = coordinator.other(enlisted.address(), ServiceKeys.find(name, enlisted.address())).session();
+            String address = enlisted.resource().text(Wire.Resource.ADDRESS);
+            session = coordinator.other(address, ServiceKeys.find(name, address)).session();
         } catch (RequestException error) {
             throw new JoinException(
                 "queue manager " + name + " cannot join: " + error.getMessage(), error.isRetryable(), error);
         }
         try {
-            if (!Arrays.equals(session.managerId(), enlisted.resourceId())) {
+            if (!Arrays.equals(session.managerId(), enlisted.resource().bytes(Wire.Resource.RESOURCE_ID))) {
                 throw new JoinException("the server at " + session.server() + " is not the registered " + name
                     + "; register it again with: handfast resource add " + name + " --service URL");
             }

@@ -9,16 +9,11 @@ public final class Watch implements AutoCloseable {
     private volatile Session session;
     private volatile boolean closed;
 
-    private Watch(Server server, Consumer<? super RequestException> listener) {
+    Watch(Server server, Consumer<? super RequestException> listener) {
         this.server = server;
         this.listener = listener;
         session = server.connect();
-    }
-
-    static Watch open(Server server, Consumer<? super RequestException> listener) {
-        Watch watch = new Watch(server, listener);
-        Server.background("watch", watch::run);
-        return watch;
+        Server.background("watch", this::run);
     }
 
     private void run() {

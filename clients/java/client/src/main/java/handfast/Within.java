@@ -1,7 +1,6 @@
 package handfast;
 
 import java.sql.SQLException;
-import java.util.ArrayList;
 import java.util.List;
 import java.util.stream.Stream;
 
@@ -11,7 +10,6 @@ final class Within {
 
     private final SqlExecutor executor;
     private final Script script;
-    private final List<Exception> undoErrors = new ArrayList<>();
     private boolean isEntered;
 
     Within(Enlisted enlisted, SqlExecutor executor) {
@@ -45,17 +43,13 @@ final class Within {
     void undo() {
         if (isEntered) {
             isEntered = false;
-            undoErrors.addAll(script.attempt(Wire.Script.UNDO, executor));
+            enlisted.undoErrors().addAll(script.attempt(Wire.Script.UNDO, executor));
             try {
                 run(script.of(Wire.Script.ROLL_BACK));
             } catch (SQLException | RuntimeException error) {
                 script.attempt(Wire.Script.ABORT, executor);
             }
         }
-    }
-
-    List<Exception> undoErrors() {
-        return undoErrors;
     }
 
     void run(List<String> statements) throws SQLException {

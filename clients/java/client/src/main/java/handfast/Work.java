@@ -2,6 +2,7 @@ package handfast;
 
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.sql.Statement;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.LinkedHashMap;
@@ -305,14 +306,18 @@ final class Work {
             Enlisted enlisted = enlistAtCoordinator(resource, Wire.EnlistMarker.JOINED, 0);
             DatabaseBranch branch;
             try {
-                branch = DatabaseBranch.join(enlisted, lender, borrowed, isolation);
+                branch = new DatabaseBranch(enlisted, lender, borrowed, isolation);
             } catch (JoinException refusal) {
                 throw refusal;
             } catch (SQLException | RuntimeException error) {
                 throw cannotOpen(enlisted, resource + " cannot be used", error);
             }
             databases.put(resource, branch);
-            unjoined.noteJoin(resource);
+            unjoined.noteJoin(resource, sql -> {
+                try (Statement statement = branch.connection.createStatement()) {
+                    statement.execute(sql);
+                }
+            });
             return JoinedConnection.wrap(branch, failure -> lastFailure = failure,
                 refusal -> failJoined(resource, refusal));
         });
@@ -356,7 +361,7 @@ final class Work {
             return mustSucceed("within", () -> {
                 long limitMs = isWorker ? Math.max(1, left()) : 0;
                 within = new Within(enlistAtCoordinator(resource, Wire.EnlistMarker.WITHIN, limitMs), executor);
-                unjoined.noteJoin(resource);
+                unjoined.noteJoin(resource, isWorker || within.enlisted.kind().startsWith("odbc-") ? null : executor);
                 runOpeningSql();
                 return null;
             });
@@ -422,6 +427,7 @@ final class Work {
             mustSucceed("the prepare", () -> {
                 earlier.awaitUnlessAt(withinResource());
                 steps().prepare(lastSends);
+                unjoined.noteJoin(withinResource(), null);
                 return null;
             });
         } catch (RolledBackException error) {
@@ -456,7 +462,7 @@ final class Work {
             throw Thread.currentThread().isInterrupted() ? new WaitInterruptedException()
                 : new JoinException(resource + " takes no more transactions for now", true, null);
         }
-        return new Enlisted(answer, deadline, waitsEnd());
+        return new Enlisted(answer, deadline, waitsEnd(), new ArrayList<>());
     }
 
     String export() {
@@ -713,7 +719,7 @@ final class Work {
         List<Encoder> facts =
             new ArrayList<>(new DatabaseErrors(resources, hasCiphertext).of(error, Wire.DatabaseErrorStep.WORK));
         databases.values().stream().filter(DatabaseBranch::isLost)
-            .forEach(lost -> facts.add(DatabaseErrors.ofLost(lost, receivedBytes)));
+            .forEach(lost -> facts.add(lost.describeLoss(receivedBytes)));
         // The refusal may come from another queue manager, or from a request outside of the transaction (P227).
         if (!batchSizes.isEmpty() && Verdict.causes(error).stream()
                 .anyMatch(cause -> RefusedException.has(cause, RefusedException.QUEUE_NOT_FOUND))) {
@@ -741,7 +747,8 @@ final class Work {
             over = true;
             unjoined.noteEnd();
             try {
-                how.accept(steps());
+                steps().beginEnd();
+                how.accept(steps);
             } finally {
                 if (session != null) {
                     steps.release();

@@ -39,6 +39,12 @@ class PoolTest {
             server.addResource("shop", "--database", database.url());
             assertOtherBorrowersKeepTheirRows(database, withMariadbDriver(database));
             assertOtherBorrowersKeepTheirRows(database, database.jdbcUrl());
+            try (HikariDataSource pool = pool(database.jdbcUrl()); Transaction tx = server.client().begin()) {
+                Connection db = tx.join("shop", pool);
+                book(db, "undone");
+                assertThrows(SQLException.class, () -> db.createStatement().execute("rollback"));
+                assertThrows(RolledBackException.class, tx::commit);
+            }
         }
     }
 

@@ -257,6 +257,20 @@ class TransactionTest {
     }
 
     @Test
+    void afterAReceiveTheClientsWithinNeedsTheJoinedConnection() throws Exception {
+        try (Connection other = ledger.connect(); Transaction tx = hf.begin()) {
+            tx.receive(queue, WAIT);
+            Connection db = tx.join("ledger", pool("postgres"));
+            other.setAutoCommit(false);
+            assertThrows(IllegalStateException.class,
+                () -> hf.within("ledger", other.createStatement()::execute, own -> null));
+            hf.within("ledger", db.createStatement()::execute, own -> own.send(queue, Message.text("joined")));
+            tx.commit();
+        }
+        assertEquals("joined", hf.receive(queue, WAIT).text());
+    }
+
+    @Test
     void aTransactionGoesOnAfterARefusedTrySend() throws Exception {
         try (Transaction tx = hf.begin()) {
             assertThrows(RefusedException.class, () -> tx.trySend("missing", Message.text("never")));

@@ -48,10 +48,21 @@ class VerdictTest {
         assertTrue(Verdict.of(error, false).reason().contains("duplicate key"));
     }
 
+    @Test
+    void onlyTheTextOfAProbeIsKeptForAnEncryptedMessage() {
+        String copy = "this is a copy of the database that the Handfast server uses, in transaction 7";
+        Fields fact = facts(new SQLException("secret '" + copy + "'")).getFirst();
+        assertEquals(copy, fact.text(Wire.DatabaseError.MESSAGE));
+    }
+
+    private static List<Fields> facts(Throwable error) {
+        return new DatabaseErrors(List.of(), true).of(error, Wire.DatabaseErrorStep.CLOSE).stream()
+            .map(Encoder::delimited).map(bytes -> new Fields(Arrays.copyOfRange(bytes.array(), 1, bytes.limit())))
+            .toList();
+    }
+
     private static List<Long> conditions(Throwable error) {
-        return new DatabaseErrors(List.of(), false).of(error, Wire.DatabaseErrorStep.WORK).stream()
-            .map(Encoder::delimited).map(bytes -> Arrays.copyOfRange(bytes.array(), 1, bytes.limit()))
-            .map(cause -> new Fields(cause).number(Wire.DatabaseError.CONDITION)).toList();
+        return facts(error).stream().map(cause -> cause.number(Wire.DatabaseError.CONDITION)).toList();
     }
 
     @ParameterizedTest

@@ -1,7 +1,6 @@
 package handfast;
 
 import static handfast.TestDatabase.book;
-import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
@@ -13,12 +12,12 @@ import java.sql.SQLTimeoutException;
 import java.sql.Statement;
 import java.time.Duration;
 import java.util.List;
+import java.util.concurrent.Callable;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
-import org.junit.jupiter.api.function.Executable;
 import org.junit.jupiter.api.io.TempDir;
 import org.sqlite.SQLiteDataSource;
 
@@ -45,6 +44,18 @@ class WithinTest {
     @AfterEach
     void stop() {
         server.close();
+    }
+
+    private Transaction receive() {
+        Transaction tx = hf.begin();
+        tx.receive("orders", Duration.ofMinutes(1));
+        return tx;
+    }
+
+    private Connection begin() throws SQLException {
+        Connection db = dataSource.getConnection();
+        db.setAutoCommit(false);
+        return db;
     }
 
     private void assertShipped() throws Exception {
@@ -85,11 +96,8 @@ class WithinTest {
 
     @Test
     void aRetryFromTheBodyCountsNothing() throws Exception {
-        try (Transaction tx = hf.begin(); Connection db = dataSource.getConnection();
-                Statement sql = db.createStatement()) {
-            tx.receive("orders", Duration.ofMinutes(1));
-            db.setAutoCommit(false);
-            assertThrows(RetryAfterException.class, () -> tx.within("shop", sql::execute, () -> {
+        try (Transaction tx = receive(); Connection db = begin()) {
+            assertThrows(RetryAfterException.class, () -> tx.within("shop", db.createStatement()::execute, () -> {
                 throw new RetryAfterException(Duration.ofMillis(1));
             }));
         }
@@ -98,49 +106,39 @@ class WithinTest {
 
     @Test
     void theClientsWithinFailsBesideAReceiveUnlessThatIsExpected() throws Exception {
-        try (Transaction tx = hf.begin(); Connection db = dataSource.getConnection();
-                Statement sql = db.createStatement()) {
-            Executable ship = () -> hf.within("shop", sql::execute, own -> own.send("shipments", Message.text("desk")));
-            tx.receive("orders", Duration.ofMinutes(1));
-            db.setAutoCommit(false);
-            assertThrows(IllegalStateException.class, ship);
+        try (Transaction _ = receive(); Connection db = begin(); Statement sql = db.createStatement()) {
+            Callable<String> ship = () -> hf.within("shop", sql::execute, tx -> tx.send("shipments", Message.text("")));
+            assertThrows(IllegalStateException.class, ship::call);
             Transaction.expectSeparateWork();
-            assertDoesNotThrow(ship);
+            String id = ship.call();
             db.commit();
+            assertEquals(id, hf.receive("shipments", Duration.ofMinutes(1)).id());
         }
-        assertEquals("desk", hf.receive("shipments", Duration.ofMinutes(1)).text());
     }
 
     @Test
     void aTimeoutOfTheClosingSqlReturnsTheMessage() throws Exception {
         AtomicBoolean isClosing = new AtomicBoolean();
-        try (Transaction tx = hf.begin()) {
-            tx.receive("orders", Duration.ofMinutes(1));
-            try (Connection db = dataSource.getConnection(); Statement sql = db.createStatement()) {
-                db.setAutoCommit(false);
-                tx.enlistWithin("shop", text -> {
-                    if (isClosing.getAndSet(false)) {
-                        throw new SQLTimeoutException("too late");
-                    }
-                    sql.execute(text);
-                });
-                isClosing.set(true);
-                assertThrows(RolledBackException.class, tx::prepareWithin);
-                db.rollback();
-            }
+        try (Transaction tx = receive(); Connection db = begin(); Statement sql = db.createStatement()) {
+            tx.enlistWithin("shop", text -> {
+                if (isClosing.getAndSet(false)) {
+                    throw new SQLTimeoutException("too late");
+                }
+                sql.execute(text);
+            });
+            isClosing.set(true);
+            assertThrows(RolledBackException.class, tx::prepareWithin);
         }
         messagesFollowTheCommitOfTheConnection();
     }
 
     @Test
     void aRollbackAfterTheDatabasesCommitSaysThatTheWorkIsDone() throws Exception {
-        try (Transaction tx = hf.begin()) {
-            String order = tx.receive("orders", Duration.ofMinutes(1)).text();
-            try (Connection db = dataSource.getConnection(); Statement sql = db.createStatement()) {
-                db.setAutoCommit(false);
-                tx.enlistWithin("shop", sql::execute);
-                book(db, order);
-                tx.sendWithCommit("shipments", Message.text(order));
+        try (Transaction tx = receive()) {
+            try (Connection db = begin()) {
+                tx.enlistWithin("shop", db.createStatement()::execute);
+                book(db, "lamp");
+                tx.sendWithCommit("shipments", Message.text("lamp"));
                 tx.prepareWithin();
                 db.commit();
             }
@@ -160,16 +158,6 @@ class WithinTest {
                 db.createStatement().execute(end);
             }
             assertEquals("commit", hf.receive("shipments", Duration.ofMinutes(1)).text());
-        }
-    }
-
-    @Test
-    void aClientReturnsTheValueOfTheBody() throws Exception {
-        try (Connection db = dataSource.getConnection(); Statement sql = db.createStatement()) {
-            db.setAutoCommit(false);
-            String id = hf.within("shop", sql::execute, tx -> tx.send("shipments", Message.text("desk")));
-            db.commit();
-            assertEquals(id, hf.receive("shipments", Duration.ofMinutes(1)).id());
         }
     }
 }
