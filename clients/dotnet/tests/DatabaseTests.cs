@@ -12,6 +12,14 @@ internal static class DatabaseTests
         Assert.True(DatabaseError.In(new MySqlException(1042)) is { Database: "mysql", IsDisconnect: true });
 
     [Test]
+    public static void OnlyTheTextOfAProbeIsKeptForAnEncryptedMessage()
+    {
+        const string Copy = "this is a copy of the database that the Handfast server uses, in transaction 7";
+        var fact = DatabaseError.In(new MySqlException(1231, $"secret '{Copy}'"))!.Encode(Step.Close, [], true);
+        Assert.Equal(Copy, new Fields([0x0a, .. fact.Delimited()]).Only().Text(Wire.DatabaseError.Message));
+    }
+
+    [Test]
     public static void ALongErrorTextKeepsTheApplicationsFileAndLine()
     {
         var error = Assert.Throws<FormatException>(() => throw new FormatException(new string('€', 1_000)));
@@ -45,7 +53,7 @@ internal static class DatabaseTests
         return new(new(answer, null!, "", 0), connection);
     }
 
-    private sealed class MySqlException(int number) : DbException
+    private sealed class MySqlException(int number, string text = "") : DbException(text)
     {
         public int Number => number;
     }

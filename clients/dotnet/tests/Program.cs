@@ -25,9 +25,6 @@ switch (args)
     case ["benchmark", ("join" or "within") and var way, var workers, "1", var seconds, "--commit-every", var every]:
         await Benchmark.RunAsync(way, workers, "1", seconds, every);
         return 0;
-    case ["blocking", var queue]:
-        BlockingTests.WorkWithoutThreadPool(queue);
-        return 0;
     default:
         Console.Error.WriteLine(
             "usage: test [FILTER]... | driver | worker | crash-worker | group-crash-worker join|within | "

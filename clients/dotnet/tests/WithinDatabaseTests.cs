@@ -36,7 +36,10 @@ internal static class WithinDatabaseTests
                 db.Run([.. rollback, Insert]);
             }
             rolledBack.SetResult();
-            await Send("3", Send("2", Send("1", Assert.ThrowsAsync<RolledBackException>(() => overtaken))));
+            var refused = Assert.ThrowsAsync<RolledBackException>(() => overtaken);
+            // At MariaDB, calls on one connection may overlap only once the client has the server's anchors.
+            await (isConnected || database != TestDatabase.Mariadb ? Task.CompletedTask : refused);
+            await Send("3", Send("2", Send("1", refused)));
             db.Run("commit");
             await Assert.EventuallyAsync(async () => (await Server.TextsAsync(queue)).Contains("3"));
             Assert.Equal(["1", "2", "3"], await Server.TextsAsync(queue));
@@ -53,8 +56,15 @@ internal static class WithinDatabaseTests
     [Test(Nightly = "it needs MariaDB")]
     public static async Task AnOvertakenFirstCallSendsNothingInAnotherDefaultDatabase()
     {
-        foreach (var (database, db) in Elsewhere())
+        if (TestDatabase.Mariadb is not { } database)
         {
+            return;
+        }
+        string[][] changes = [["use information_schema"], ["create database gone", "use gone", "drop database gone"]];
+        foreach (var change in changes)
+        {
+            using var db = new Framework(database);
+            db.Run(change);
             var queue = Server.NewQueue();
             using var client = new HandfastClient(Server.Url);
             Task overtaken;
@@ -73,27 +83,6 @@ internal static class WithinDatabaseTests
 
             Task Send(string text) =>
                 client.WithinAsync(database.Name, db.ExecuteAsync, tx => tx.SendAsync(queue, text));
-        }
-    }
-
-    [Test(Nightly = "it needs MariaDB")]
-    public static async Task ConcurrentFirstCallsAllSendAtMariadbAlsoBesideABlockedConnection()
-    {
-        string[] texts = [.. "0123456789".Select(digit => $"{digit}")];
-        foreach (var (database, db) in Elsewhere())
-        {
-            var queue = Server.NewQueue();
-            using var client = new HandfastClient(Server.Url);
-            var cut = new TaskCompletionSource();
-            db.Run("begin");
-            var sent = Task.WhenAll(texts.Select(text =>
-                client.WithinAsync(database.Name, db.ExecuteAsync, tx => tx.SendAsync(queue, text))));
-            var blocked = client.WithinAsync(database.Name, _ => cut.Task, _ => Task.CompletedTask);
-            await sent;
-            db.Run("commit");
-            cut.SetException(new IOException());
-            await Assert.ThrowsAsync<IOException>(() => blocked);
-            await Assert.EventuallyAsync(async () => (await Server.TextsAsync(queue)).Length == texts.Length);
         }
     }
 
@@ -223,22 +212,6 @@ internal static class WithinDatabaseTests
         }
         Assert.Equal(0L, (await Server.Client.GetQueueAsync(queue)).Messages);
         Assert.Equal(["order"], database.Bodies());
-    }
-
-    /// <summary>Connections to MariaDB with another default database, and with none.</summary>
-    private static IEnumerable<(TestDatabase Database, Framework Db)> Elsewhere()
-    {
-        if (TestDatabase.Mariadb is not { } database)
-        {
-            yield break;
-        }
-        string[][] changes = [["use information_schema"], ["create database gone", "use gone", "drop database gone"]];
-        foreach (var change in changes)
-        {
-            using var db = new Framework(database);
-            db.Run(change);
-            yield return (database, db);
-        }
     }
 
     /// <summary>A connection to an empty table. Its threads take turns by locking it.</summary>

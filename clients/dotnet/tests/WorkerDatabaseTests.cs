@@ -115,6 +115,42 @@ internal static class WorkerDatabaseTests
     }
 
     [Test]
+    private static async Task AHandlerCannotOpenItsLostConnectionAgain()
+    {
+        var orders = Server.NewQueue("a");
+        await WorkerTests.QuietWorker().Handle(orders, Joined, async (_, order, db, token) =>
+        {
+            if (order.Deliveries == 0 && !Database.IsSqlite && db.Connection is { } connection)
+            {
+                await Tasks.FailureOfAsync(() => db.ExecuteAsync("select pg_terminate_backend(pg_backend_pid())"));
+                await connection.OpenAsync(token);
+                connection.Execute("insert into booking values (?)", $"{orders} alone");
+            }
+            await BookAsync(db, order);
+        }).RunUntilEmptyAsync();
+        Assert.Equal(["a"], TakeRows(orders));
+    }
+
+    [Test]
+    private static async Task TheClientsWithinNeedsTheHandlersConnection()
+    {
+        foreach (var database in Database.IsSqlite ? [] : new[] { Joined, Adapted })
+        {
+            var (orders, shipments) = (Server.NewQueue("a"), Server.NewQueue());
+            await WorkerTests.QuietWorker().Handle(orders, database, async (_, order, db, _) =>
+            {
+                await using var connection = Database.Open();
+                await using var other = await connection.BeginTransactionAsync(CancellationToken.None);
+                await ShipAsync(order.Abandoned == 0 ? other : db, $"{order.Abandoned}");
+            }).RunUntilEmptyAsync();
+            await Assert.EventuallyAsync(async () => await Server.TextsAsync(shipments) is ["1"]);
+
+            Task ShipAsync(DbTransaction db, string text) => Server.Client
+                .WithinAsync(Database.Name, sql => db.ExecuteAsync(sql), tx => tx.SendAsync(shipments, text));
+        }
+    }
+
+    [Test]
     private static async Task AFaultyAdapterNeitherConsumesNorBlamesTheMessage()
     {
         var (orders, calls) = (Server.NewQueue("a"), 0);

@@ -26,7 +26,7 @@ internal sealed class DatabaseBranch(Enlisted enlisted, DbConnection connection,
     /// <summary>Handfast has committed, prepared or rolled back. The connection is the application's again.</summary>
     private bool isEnded;
 
-    /// <summary>Who has closed the connection first, or null. It may have been opened again since.</summary>
+    /// <summary>Whether the program or a failure has closed the connection first, or null.</summary>
     private bool? wasClosedByProgram;
 
     public Enlisted Enlisted => enlisted;
@@ -77,7 +77,7 @@ internal sealed class DatabaseBranch(Enlisted enlisted, DbConnection connection,
                 verdict.WithAdvice($"{Name} cannot be used: {error.Message}"), verdict.IsRetryable, error);
         }
         hook = enlisted.IsSqlite ? new(connection) : null;
-        connection.StateChange += NoteClose;
+        connection.StateChange += FollowState;
         timer = new(_ => CutOff(), null, Math.Min(enlisted.LeftMs + CutOffMs, int.MaxValue), Timeout.Infinite);
     }
 
@@ -96,7 +96,7 @@ internal sealed class DatabaseBranch(Enlisted enlisted, DbConnection connection,
     /// <summary>Does all that comes before the decision. A two-phase database prepares.</summary>
     public async Task CloseAsync()
     {
-        await RunAsync(enlisted.Statements(Wire.Script.Close)).ConfigureAwait(false);
+        await sql.RunAsync(enlisted.Statements(Wire.Script.Close)).ConfigureAwait(false);
         if (!IsLast)
         {
             await LeaveAsync().ConfigureAwait(false);
@@ -107,7 +107,7 @@ internal sealed class DatabaseBranch(Enlisted enlisted, DbConnection connection,
     public async Task CommitAsync(List<string> probes)
     {
         hook?.Dispose();
-        await RunAsync([.. probes, .. enlisted.Statements(Wire.Script.Commit)]).ConfigureAwait(false);
+        await sql.RunAsync([.. probes, .. enlisted.Statements(Wire.Script.Commit)]).ConfigureAwait(false);
         await LeaveAsync().ConfigureAwait(false);
     }
 
@@ -144,7 +144,7 @@ internal sealed class DatabaseBranch(Enlisted enlisted, DbConnection connection,
     {
         StopTimer();
         hook?.Dispose();
-        connection.StateChange -= NoteClose;
+        connection.StateChange -= FollowState;
         if (!isEnded)
         {
             Disconnect();
@@ -184,19 +184,6 @@ internal sealed class DatabaseBranch(Enlisted enlisted, DbConnection connection,
         + "earlier; otherwise commit or roll back first",
         cause);
 
-    private async Task RunAsync(List<string> statements)
-    {
-        try
-        {
-            await sql.RunAsync(statements).ConfigureAwait(false);
-        }
-        catch (Exception) when (!sql.IsOpen)
-        {
-            IsLost = true;
-            throw;
-        }
-    }
-
     /// <summary>
     /// Ends the session, which frees its locks (P181). ADO.NET cannot cancel the program's command, and a driver delays
     /// or refuses this one meanwhile, so it is repeated until the connection is closed.
@@ -224,12 +211,18 @@ internal sealed class DatabaseBranch(Enlisted enlisted, DbConnection connection,
     }
 
     /// <summary>ODBC and MySqlConnector close a lost connection, and only the calling method tells that.</summary>
-    private void NoteClose(object sender, StateChangeEventArgs change)
+    private void FollowState(object sender, StateChangeEventArgs change)
     {
         if (change.CurrentState is ConnectionState.Closed or ConnectionState.Broken)
         {
             wasClosedByProgram ??= change.CurrentState == ConnectionState.Closed && !sql.IsBroken
                 && !Regex.IsMatch(Environment.StackTrace, @"OdbcConnection\.ConnectionIsAlive|Session\.SetFailed");
+        }
+        else if (wasClosedByProgram is not null && !isEnded)
+        {
+            // Dapper opens a closed connection by itself, and each command would then commit alone.
+            connection.Close();
+            throw new InvalidOperationException($"the connection to {Name} was closed, so let its transaction fail");
         }
     }
 

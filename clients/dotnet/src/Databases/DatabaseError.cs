@@ -27,6 +27,10 @@ internal sealed record DatabaseError(
 {
     private const int MessageBytesMax = 1_000;
 
+    /// <summary>The texts with which a check of the script and a probe fail.</summary>
+    private const string OwnText =
+        @"handfast_[a-z_]+|this is a copy of the database that the Handfast server uses, in transaction \d+";
+
     /// <summary>Returns the database's error among the causes of this one, or null.</summary>
     public static DatabaseError? In(Exception? error) => AllIn(error).FirstOrDefault();
 
@@ -63,8 +67,9 @@ internal sealed record DatabaseError(
         var condition = isTimeout ? Wire.DatabaseErrorCondition.Timeout
             : IsDisconnect ? Wire.DatabaseErrorCondition.Connection
             : Wire.DatabaseErrorCondition.Answered;
-        var text = Property(Cause, "MessageText") as string ?? Cause.Message;
         var isWithheld = hidesText && step != Step.Open;
+        var whole = Property(Cause, "MessageText") as string ?? Cause.Message;
+        var text = isWithheld ? Regex.Match(whole, OwnText).Value : whole;
         return new Proto().Number(Wire.DatabaseError.Condition, condition).Number(Wire.DatabaseError.Step, (int)step)
             // The dialect of an ODBC resource takes precedence over the codes of its database.
             .Text(Wire.DatabaseError.Database, resource is { IsOdbc: true } ? null : Database)
@@ -72,9 +77,7 @@ internal sealed record DatabaseError(
             .Text(Wire.DatabaseError.Sqlstate, State).Text(Wire.DatabaseError.Number, Number)
             .Text(Wire.DatabaseError.Routine, Property(Cause, "Routine") as string)
             .Flag(Wire.DatabaseError.Withheld, isWithheld)
-            .Text(
-                Wire.DatabaseError.Message,
-                isWithheld ? Regex.Match(text, "handfast_[a-z_]+").Value : Location.Cut(text, MessageBytesMax));
+            .Text(Wire.DatabaseError.Message, Location.Cut(text, MessageBytesMax));
     }
 
     private static DatabaseError Of(DbException error)

@@ -36,14 +36,11 @@ internal sealed class Anchors(Server server)
         {
             // The default anchor needs no list.
         }
-        if (Find(resource) is null)
-        {
-            unlisted[resource] = true;
-        }
+        unlisted[resource] = Find(resource) is null;
     }
 
     /// <summary>Whether the list has lacked the resource after its enlist, as a PostgreSQL without PL/pgSQL.</summary>
-    public bool IsUnlisted(string resource) => unlisted.ContainsKey(resource);
+    public bool IsUnlisted(string resource) => unlisted.TryGetValue(resource, out var isSo) && isSo;
 
     /// <summary>Returns the resource's <c>AnchorSql</c>.</summary>
     public Fields? Find(string resource)
@@ -51,9 +48,6 @@ internal sealed class Anchors(Server server)
         var digest = Bytes.Hex(Bytes.Sha256(Encoding.UTF8.GetBytes(resource)));
         return resources.Find(each => each.Text(Wire.AnchorSql.Resource) == digest);
     }
-
-    /// <summary>Starts the statement that sets an anchor.</summary>
-    public Anchor Set(string resource, Func<string, Task> execute) => new(this, resource, execute);
 }
 
 /// <summary>
@@ -96,11 +90,11 @@ internal sealed class Anchor : IDisposable
     /// <summary>The server's statements. Without them, this is the default anchor.</summary>
     private readonly Fields? listed;
     private readonly Task setting;
-    private readonly AnchorSavepoint? savepoint;
 
     /// <summary>Whether the enlist has named this anchor to a PostgreSQL that is not listed.</summary>
     private bool closesPlainly;
 
+    /// <summary>Starts the statement that sets the anchor.</summary>
     public Anchor(Anchors anchors, string resource, Func<string, Task> execute)
     {
         (this.anchors, this.resource, this.execute) = (anchors, resource, execute);
@@ -116,8 +110,7 @@ internal sealed class Anchor : IDisposable
             }
         }
         listed = anchors.Find(resource);
-        savepoint = listed is null ? new() : null;
-        setting = SetAsync();
+        setting = RunAsync(listed?.Text(Wire.AnchorSql.Set) ?? Set);
     }
 
     public Proto Encode() => new Proto().Number(Wire.Anchor.Slot, slot).Text(Wire.Anchor.Token, token);
@@ -134,11 +127,10 @@ internal sealed class Anchor : IDisposable
             throw new JoinException(text, isRetryable: true);
         }
         await setting.ConfigureAwait(false);
-        if (savepoint is not null && enlisted.IsMysql)
+        if (listed is null && enlisted.IsMysql)
         {
-            await ReplaceAsync(savepoint, enlisted).ConfigureAwait(false);
+            await ReplaceAsync(enlisted).ConfigureAwait(false);
         }
-        savepoint?.Leave();
         closesPlainly = enlisted.IsPostgres && anchors.Find(resource) is null;
         await enlisted.OpenAsync(execute).ConfigureAwait(false);
     }
@@ -149,12 +141,12 @@ internal sealed class Anchor : IDisposable
     /// <summary>Removes an anchor that the server will not use. At PostgreSQL it would refuse the commit.</summary>
     public async Task UnsetAsync()
     {
-        savepoint?.Leave();
         try
         {
             await setting.ConfigureAwait(false);
             var unlisted = anchors.IsUnlisted(resource) ? Close : CloseIfOpen;
-            await RunAsync(listed is null ? unlisted : listed.TextOrNull(Wire.AnchorSql.Unset)).ConfigureAwait(false);
+            var unset = listed is null ? unlisted : listed.TextOrNull(Wire.AnchorSql.Unset);
+            await (unset is null ? Task.CompletedTask : RunAsync(unset)).ConfigureAwait(false);
         }
         catch (Exception)
         {
@@ -165,21 +157,14 @@ internal sealed class Anchor : IDisposable
     /// <summary>Frees the slot. No statement of the call may follow.</summary>
     public void Dispose()
     {
-        savepoint?.Leave();
         lock (Slots)
         {
             Slots.Remove(slot);
         }
     }
 
-    private async Task SetAsync()
-    {
-        await RunAsync(listed?.Text(Wire.AnchorSql.Set) ?? Set).ConfigureAwait(false);
-        savepoint?.NoteSet();
-    }
-
     /// <summary>If the savepoint is still there behind the row, the row is in the transaction of the call.</summary>
-    private async Task ReplaceAsync(AnchorSavepoint own, Enlisted enlisted)
+    private async Task ReplaceAsync(Enlisted enlisted)
     {
         var schema = enlisted.Resource.TextOrNull(Wire.Resource.Schema) is { } name ? $"{name}." : "";
         try
@@ -191,7 +176,6 @@ internal sealed class Anchor : IDisposable
             // MySqlConnector drops the first comments of a prepared statement, so the default anchor was this row.
             return;
         }
-        await own.WaitForTurnAsync().ConfigureAwait(false);
         try
         {
             await RunAsync($"RELEASE {SetSavepoint}").ConfigureAwait(false);
@@ -207,77 +191,5 @@ internal sealed class Anchor : IDisposable
 
     private string Fill(string template) => template.Replace("{slot}", $"{slot}").Replace("{token}", token);
 
-    private async Task RunAsync(string? template)
-    {
-        if (template is not null)
-        {
-            await execute(Fill(template)).ConfigureAwait(false);
-        }
-    }
-}
-
-/// <summary>
-/// The savepoint that a default anchor is at MariaDB and MySQL. A release drops all later savepoints, so calls release
-/// theirs in reverse order. Nothing tells which calls share a connection, so this holds for the whole process.
-/// </summary>
-internal sealed class AnchorSavepoint
-{
-    /// <summary>The milliseconds that a release waits for later calls, which may be on a blocked connection.</summary>
-    private const int LaterWithin = 2_000;
-
-    private static readonly List<AnchorSavepoint> All = [];
-
-    private readonly TaskCompletionSource<bool> left = new();
-    private volatile bool isSet, isReady;
-
-    public AnchorSavepoint()
-    {
-        lock (All)
-        {
-            All.Add(this);
-        }
-    }
-
-    /// <summary>Threads get their connection in any order, so the order is that of the statements' ends.</summary>
-    public void NoteSet()
-    {
-        lock (All)
-        {
-            isSet = true;
-            if (All.Remove(this))
-            {
-                All.Add(this);
-            }
-        }
-    }
-
-    /// <summary>Waits for the later calls. Those that are late lose their place, so the others keep theirs.</summary>
-    public async Task WaitForTurnAsync()
-    {
-        AnchorSavepoint[] later;
-        lock (All)
-        {
-            isReady = true;
-            var place = All.IndexOf(this);
-            later = [.. All.Where((each, index) => index > place || !each.isSet)];
-        }
-        var done = new Signal();
-        _ = Task.WhenAll(later.Select(each => each.left.Task)).ContinueWith(
-            _ => done.Set(), default, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
-        await done.WaitAsync(LaterWithin, default).ConfigureAwait(false);
-        foreach (var each in later.Where(each => !each.isReady))
-        {
-            each.Leave();
-        }
-        await done.WaitAsync(LaterWithin, default).ConfigureAwait(false);
-    }
-
-    public void Leave()
-    {
-        lock (All)
-        {
-            All.Remove(this);
-        }
-        left.TrySetResult(true);
-    }
+    private async Task RunAsync(string template) => await execute(Fill(template)).ConfigureAwait(false);
 }

@@ -4,14 +4,11 @@ namespace Handfast;
 /// A database transaction that a framework begins and commits, and within which a Handfast transaction runs. The
 /// client only runs the server's statements in it. They insert the marker row first, and the server reads its fate.
 /// </summary>
-internal sealed class Enclosure(string resource, Enlisted enlisted)
+internal sealed class Enclosure(Enlisted enlisted)
 {
-    public string Resource => resource;
+    public string Resource => enlisted.Name;
 
     public Enlisted Enlisted => enlisted;
-
-    /// <summary>The server's statement that shows whether the program's connection works.</summary>
-    public string Probe => enlisted.Answer.Text(Wire.Enlisted.Probe);
 
     /// <summary>The commit request, which only prepares. From then on, the database decides.</summary>
     public Call? Prepare { get; set; }

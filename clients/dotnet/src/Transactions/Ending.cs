@@ -39,8 +39,6 @@ internal sealed class Ending(
     private const string DeadLettered =
         "Committed rows stay, nothing was sent, and received messages are dead-lettered";
 
-    private Outcome outcome = Outcome.Undecided;
-
     /// <summary>The commit request. Once it is made, the coordinator alone decides the other queue managers.</summary>
     private Call? request = enclosure?.Prepare;
 
@@ -52,14 +50,14 @@ internal sealed class Ending(
 
     private bool isPreparing;
 
-    public Outcome Result => outcome;
+    public Outcome Result { get; private set; } = Outcome.Undecided;
 
     /// <inheritdoc cref="Work.Reported"/>
     public Verdict? Reported { get; private set; }
 
     public bool HasRequestedRollback { get; private set; }
 
-    public bool HasCommitted => outcome.State == OutcomeState.Committed;
+    public bool HasCommitted => Result.State == OutcomeState.Committed;
 
     /// <summary>Whether these steps wait for no outcome, because the database's transaction is still open.</summary>
     public bool IsAhead { get; set; }
@@ -82,7 +80,6 @@ internal sealed class Ending(
     {
         IsAhead = true;
         isPreparing = true;
-        await RejectIfGivenAwayAsync().ConfigureAwait(false);
         await FinishBranchesAsync().ConfigureAwait(false);
         enclosure!.Prepare = await RequestCommitAsync(sends).ConfigureAwait(false);
         try
@@ -103,11 +100,11 @@ internal sealed class Ending(
     {
         try
         {
-            outcome = id is null ? Outcome.Committed
+            Result = id is null ? Outcome.Committed
                 : await (enclosure is null ? DecideAsync(sends) : ReportAsync(isCertain: false)).ConfigureAwait(false);
             if (!HasCommitted)
             {
-                throw NotCommitted(outcome, null);
+                throw NotCommitted(Result, null);
             }
         }
         catch (RolledBackException) when (!HasEarlyMarker)
@@ -121,7 +118,6 @@ internal sealed class Ending(
     /// <summary>Hands the branches of a dependent to the coordinator (P106).</summary>
     public async Task FinishAsync(long dependent)
     {
-        await RejectIfGivenAwayAsync().ConfigureAwait(false);
         await FinishBranchesAsync().ConfigureAwait(false);
         try
         {
@@ -129,7 +125,7 @@ internal sealed class Ending(
                 new Proto().Text(Wire.FinishDependent.Gtrid, id).Number(Wire.FinishDependent.Dependent, dependent),
                 Wire.FinishDependent.Prepared);
             await Session.AskAsync(Ask.FinishDependent, finish, Session.AnsweredWithin).ConfigureAwait(false);
-            outcome = Outcome.Committed;
+            Result = Outcome.Committed;
         }
         catch (RequestException error) when (error.MayHaveHappened)
         {
@@ -185,7 +181,7 @@ internal sealed class Ending(
     {
         databases.ForEach(database => database.Release());
         remotes.ForEach(remote => remote.Release());
-        if (outcome.State == OutcomeState.Undecided && !IsAhead)
+        if (Result.State == OutcomeState.Undecided && !IsAhead)
         {
             Session.Dispose();
         }
@@ -198,11 +194,7 @@ internal sealed class Ending(
         // An early marker is checked first too, because the request would make a partial commit count as the whole.
         // A refusal of a dependent or a participant would return the messages before they can be rejected.
         var isEarly = last is { HasEarlyMarker: false } && databases.Count == 1 && remotes.Count == 0 && !isShared;
-        await RejectIfGivenAwayAsync().ConfigureAwait(false);
-        if (!isEarly)
-        {
-            await FinishBranchesAsync().ConfigureAwait(false);
-        }
+        await (isEarly ? RejectIfGivenAwayAsync() : FinishBranchesAsync()).ConfigureAwait(false);
         var told = Outcome.Undecided;
         try
         {
@@ -232,7 +224,7 @@ internal sealed class Ending(
         {
             // The response was made while the marker row was open.
             await TellAllAsync(new(Verdict.Outage, told.Reason)).ConfigureAwait(false);
-            return outcome;
+            return Result;
         }
         told = await SettledAsync(told, Clock.Now + Session.Patience).ConfigureAwait(false);
         return told.State == OutcomeState.Committed && last is not null
@@ -247,10 +239,10 @@ internal sealed class Ending(
             await RollBackDatabasesAsync().ConfigureAwait(false);
             var verdict = describe(error, Step.Commit);
             var failure = WithUndoErrors(IsBlameless ? verdict.WithoutBlame() : verdict);
-            outcome = await ReportAsync(isCertain: false, failure: failure).ConfigureAwait(false);
-            return outcome is { State: OutcomeState.RolledBack, HasStoredRows: false }
+            Result = await ReportAsync(isCertain: false, failure: failure).ConfigureAwait(false);
+            return Result is { State: OutcomeState.RolledBack, HasStoredRows: false }
                 ? throw Failed(last, error, Reported!)
-                : outcome;
+                : Result;
         }
         var told = await ReportAsync(isCertain: true, mustWait: serverVerifies).ConfigureAwait(false);
         return told.State != OutcomeState.RolledBack ? told
@@ -344,6 +336,7 @@ internal sealed class Ending(
 
     private async Task FinishBranchesAsync()
     {
+        await RejectIfGivenAwayAsync().ConfigureAwait(false);
         foreach (var database in databases)
         {
             if (await Tasks.FailureOfAsync(database.CloseAsync).ConfigureAwait(false) is { } error)
@@ -415,14 +408,8 @@ internal sealed class Ending(
     {
         foreach (var remote in remotes.Where(each => each.IsActive))
         {
-            try
-            {
-                await remote.EndAsync().ConfigureAwait(false);
-            }
-            catch (RequestException)
-            {
-                // That queue manager has rolled its branch back, or does so when the session closes.
-            }
+            // After a failure, that queue manager has rolled its branch back, or does so when the session closes.
+            await Tasks.FailureOfAsync(remote.EndAsync).ConfigureAwait(false);
         }
     }
 
@@ -453,7 +440,7 @@ internal sealed class Ending(
             // After an absent marker, the server would take a rollback without blame as a rejection (P129).
             verdict = new(Verdict.Outage, verdict.Reason);
         }
-        outcome = new(OutcomeState.RolledBack, verdict.Reason);
+        Result = new(OutcomeState.RolledBack, verdict.Reason);
         Reported = verdict = WithUndoErrors(verdict);
         HasRequestedRollback = true;
         if (request is null)
@@ -494,7 +481,7 @@ internal sealed class Ending(
             var told = await SettledAsync(isAnswered ? Outcome.Of(answer!) : Outcome.Undecided, until)
                 .ConfigureAwait(false);
             // Without a commit request, the rollback is certain, and only the fate of the rows is not.
-            outcome = request is not null || told.State == OutcomeState.RolledBack ? told : outcome;
+            Result = request is not null || told.State == OutcomeState.RolledBack ? told : Result;
             mayStoreRows = told.IsDatabaseOpen || told.State != OutcomeState.RolledBack;
             if (!isAnswered && !mayStoreRows && !told.HasStoredRows)
             {
@@ -502,9 +489,9 @@ internal sealed class Ending(
                 await RollBackRemotesAsync(verdict).ConfigureAwait(false);
             }
         }
-        if (outcome.HasStoredRows || outcome.State is not (OutcomeState.Committed or OutcomeState.RolledBack))
+        if (Result.HasStoredRows || Result.State is not (OutcomeState.Committed or OutcomeState.RolledBack))
         {
-            throw NotCommitted(outcome, cause);
+            throw NotCommitted(Result, cause);
         }
     }
 }

@@ -66,6 +66,7 @@ internal sealed partial class Work
         string resource, Func<string, Task> execute, Func<Task<T>> body, CancellationToken token, Anchor? anchor = null)
     {
         await OpenAsync(resource, Open, token, anchor).ConfigureAwait(false);
+        inEnclosure = execute;
         var result = default(T)!;
         await DoomOnErrorAsync(async () =>
         {
@@ -92,8 +93,8 @@ internal sealed partial class Work
     public async Task<T> OnlyWithinAsync<T>(
         string resource, Func<string, Task> execute, Func<Task<T>> body, CancellationToken token)
     {
-        CheckReceiverHasJoined(resource);
-        using var anchor = server.Anchors.Set(resource, execute);
+        body = InReceiver(resource, execute, body);
+        using var anchor = new Anchor(server.Anchors, resource, execute);
         T result;
         try
         {
@@ -253,7 +254,7 @@ internal sealed partial class Work
         var own = await EnterAsync(stop).ConfigureAwait(false);
         var enlisted = await EnlistAtCoordinatorAsync(resource, Wire.EnlistMarker.Within, stop, anchor)
             .ConfigureAwait(false);
-        enclosure = new(resource, enlisted);
+        enclosure = new(enlisted);
         if (anchor is not null)
         {
             await server.Anchors.LearnAsync(own, resource).ConfigureAwait(false);
@@ -276,7 +277,7 @@ internal sealed partial class Work
             // The closing SQL's violation of a constraint may have aborted the transaction, and the probe with it.
             if (DatabaseError.In(cause)?.HasState("23") != true)
             {
-                await probe(enclosure!.Probe).ConfigureAwait(false);
+                await probe(enclosure!.Enlisted.Answer.Text(Wire.Enlisted.Probe)).ConfigureAwait(false);
             }
         }
         catch (InvalidOperationException error)

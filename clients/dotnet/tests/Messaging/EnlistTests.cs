@@ -56,7 +56,7 @@ internal static class EnlistTests
         {
             foreach (var ledger in Databases())
             {
-                var (orders, isEnded) = (NewQueue("a"), !ledger.IsSqlite);
+                var (orders, isEnded) = (NewQueue("a"), !(ledger.IsSqlite && isOther));
                 using (new TransactionScope())
                 {
                     orders.Receive(Automatic);
@@ -91,16 +91,32 @@ internal static class EnlistTests
             using (new TransactionScope())
             {
                 orders.Receive(Automatic);
-                using var connection = new EnlistingConnection(ledger);
+                // The driver of SQLite enlists by itself.
+                using var connection = ledger.IsSqlite ? Drivers.Create(ledger.Url) : new EnlistingConnection(ledger);
                 connection.Open();
                 Ambient.Enlist(ledger.Name, connection);
+                connection.Execute("insert into booking values ('early')");
                 new TransactionScope().Dispose();
-                if (!ledger.IsSqlite)
-                {
-                    Assert.Throws<Exception>(() => connection.Execute("insert into booking values ('late')"));
-                }
+                Assert.Throws<Exception>(() => connection.Execute("insert into booking values ('late')"));
             }
             Assert.Equal(("a", ""), (orders.Texts(), Rows(ledger)));
+        }
+    }
+
+    [Test]
+    public static void AScopeNeedsAtMostThreeRoundTrips()
+    {
+        foreach (var ledger in Databases().Where(each => !each.IsSqlite))
+        {
+            using var connection = new EnlistingConnection(ledger);
+            using (var scope = new TransactionScope())
+            {
+                NewQueue("a").Receive(Automatic);
+                connection.Open();
+                Ambient.Enlist(ledger.Name, connection);
+                scope.Complete();
+            }
+            Assert.True(connection.Commands <= 3, $"{connection.Commands} commands");
         }
     }
 

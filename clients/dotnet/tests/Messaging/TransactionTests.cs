@@ -360,7 +360,7 @@ internal static class TransactionTests
             if (reopens)
             {
                 using var suppressed = new TransactionScope(TransactionScopeOption.Suppress);
-                connection.Open();
+                Assert.Throws<InvalidOperationException>(connection.Open);
             }
             scope.Complete();
             var error = Assert.Throws<TransactionAbortedException>(scope.Dispose).ToString();
@@ -455,7 +455,7 @@ internal static class TransactionTests
 
         bool Program()
         {
-            SynchronizationContext.SetSynchronizationContext(new BlockedContext());
+            SynchronizationContext.SetSynchronizationContext(new BlockingTests.Stalled());
             var transaction = new MessageQueueTransaction();
             transaction.Begin();
             new MessageQueue(path).Send("1", transaction);
@@ -468,6 +468,9 @@ internal static class TransactionTests
             var work = Ambient.Join(ledger.Name, connection);
             Insert(work, (string)queue.EndReceive(queue.BeginReceive()).Body!);
             Insert(work, (string)queue.Receive(Automatic).Body!);
+            queue.Send(new string('x', 1 << 20));
+            Assert.Equal(1 << 20, ((string)queue.Receive(Automatic).Body!).Length);
+            Fails(IOTimeout, () => queue.Receive(Short, Automatic));
             scope.Complete();
             return true;
         }
@@ -502,14 +505,6 @@ internal static class TransactionTests
             {
                 scope.Dispose();
             }
-        }
-    }
-
-    private sealed class BlockedContext : SynchronizationContext
-    {
-        public override void Post(SendOrPostCallback d, object? state)
-        {
-            // Its thread is inside a call, so nothing that is posted ever runs.
         }
     }
 

@@ -14,6 +14,9 @@ namespace Handfast.Tests;
 /// </summary>
 internal sealed class EnlistingConnection(TestDatabase database) : DbConnection, ICloneable
 {
+    /// <summary>Makes MariaDB's ODBC driver take several statements at once, as the drivers that enlist do.</summary>
+    private const string MultipleStatements = ";OPTION=67108864";
+
     private static readonly ConcurrentDictionary<Transaction, List<Branch>> Branches = new();
 
     private DbConnection? session;
@@ -31,6 +34,8 @@ internal sealed class EnlistingConnection(TestDatabase database) : DbConnection,
 
     /// <summary>Whether its session is lost at the end of the scope. MySqlConnector then throws.</summary>
     public bool IsLostAtEnd { get; init; }
+
+    public int Commands { get; private set; }
 
     public override ConnectionState State => session?.State ?? ConnectionState.Closed;
 
@@ -67,7 +72,11 @@ internal sealed class EnlistingConnection(TestDatabase database) : DbConnection,
     protected override DbTransaction BeginDbTransaction(IsolationLevel isolationLevel) =>
         new Work(this, session!.BeginTransaction(isolationLevel));
 
-    protected override DbCommand CreateDbCommand() => new Command(this, session!.CreateCommand());
+    protected override DbCommand CreateDbCommand()
+    {
+        Commands++;
+        return new Command(this, session!.CreateCommand());
+    }
 
     protected override void Dispose(bool disposing)
     {
@@ -113,7 +122,9 @@ internal sealed class EnlistingConnection(TestDatabase database) : DbConnection,
             TransactionInterop.GetExportCookie(scope, [0]);
         }
         using var suppressed = new TransactionScope(TransactionScopeOption.Suppress);
-        var opened = database.Open();
+        var opened = Drivers.Create(database.Url);
+        opened.ConnectionString += database == TestDatabase.Mariadb ? MultipleStatements : "";
+        opened.Open();
         branches.Add(IsLikeMySqlConnector ? new Branch(opened, IsLostAtEnd)
             : IsLikeSqlClient ? new PromotableBranch(opened)
             : new PreparingBranch(opened));

@@ -43,10 +43,6 @@ internal sealed class TestServer : IDisposable
     /// <summary>Runs a command of the program, and returns its output.</summary>
     public string Run(params string[] arguments) => Output(StartProgram(["--server", Url, .. arguments]));
 
-    /// <summary>Runs this test program as a client of the server, and returns its output.</summary>
-    public string RunSelf(params string[] arguments) =>
-        Output(Start(Environment.ProcessPath!, [typeof(TestServer).Assembly.Location, .. arguments], Url));
-
     /// <summary>Sends the server a signal, such as <c>STOP</c>.</summary>
     public void Signal(string name) => Output(Start("sh", ["-c", $"kill -{name} {process.Id}"]));
 

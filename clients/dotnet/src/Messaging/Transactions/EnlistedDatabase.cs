@@ -26,7 +26,7 @@ internal sealed class EnlistedDatabase(string resource, DbConnection connection,
     public string Resource => resource;
 
     /// <summary>Whether a rollback can end a session that is in use.</summary>
-    public bool CanEndSession => enlisted is { IsPostgres: true } or { IsMysql: true };
+    public bool CanEndSession => enlisted is { IsOdbc: false };
 
     /// <summary>Adds the reason and the remedy to PostgreSQL's refusal of Npgsql's two-phase commit.</summary>
     public Exception Explain(Exception cause)
@@ -105,11 +105,15 @@ internal sealed class EnlistedDatabase(string resource, DbConnection connection,
         {
             return true;
         }
+        if (enlisted!.IsSqlite && new Sql(connection).IsOpen)
+        {
+            return TryClose();
+        }
         if (Interlocked.Exchange(ref spare, null) is not { } copy)
         {
-            return enlisted!.IsMysql;
+            return enlisted.IsMysql;
         }
-        var applied = new SessionFence(copy, transaction, backend, enlisted!.IsMysql);
+        var applied = new SessionFence(copy, transaction, backend, enlisted.IsMysql);
         var isFenced = applied.TryApply(mayBeIdle: !new Sql(connection).IsOpen);
         fence = applied;
         return isFenced || enlisted.IsMysql;
@@ -168,6 +172,20 @@ internal sealed class EnlistedDatabase(string resource, DbConnection connection,
         }
     }
 
+    /// <summary>SQLite has no session to end, and no other connection can have written beside this one.</summary>
+    private bool TryClose()
+    {
+        try
+        {
+            connection.Close();
+            return true;
+        }
+        catch (Exception)
+        {
+            return false;
+        }
+    }
+
     /// <summary>Returns null if the failure tells nothing about the scope's session.</summary>
     /// <remarks>
     /// The drivers of the built-in kinds hand out an idle session untested. Others, such as SqlClient, test it and
@@ -195,15 +213,14 @@ internal sealed class EnlistedDatabase(string resource, DbConnection connection,
             throw Refuse($"is not in the scope's transaction; {Remedy}, or use Ambient.Join if the driver cannot");
         }
         await opened.ApplySettingsAsync(sql.ExecuteAsync).ConfigureAwait(false);
-        await sql.RunAsync(opened.OpeningSql).ConfigureAwait(false);
+        // MySQL's drivers that can enlist all take several statements at once.
+        await sql.RunAsync(opened.IsMysql
+            ? [string.Join("; ", [.. opened.OpeningSql, SessionFence.EndSessionWithTransaction])]
+            : opened.OpeningSql).ConfigureAwait(false);
         if (opened.IsPostgres)
         {
             // LISTEN makes it refuse PREPARE TRANSACTION, with which Npgsql would commit two sessions unrecoverably.
             backend = sql.Value($"{SessionFence.FindBackend}; LISTEN handfast; UNLISTEN handfast");
-        }
-        else if (opened.IsMysql)
-        {
-            await sql.ExecuteAsync(SessionFence.EndSessionWithTransaction).ConfigureAwait(false);
         }
     }
 
