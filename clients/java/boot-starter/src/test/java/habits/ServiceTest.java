@@ -1,5 +1,6 @@
 package habits;
 
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
@@ -8,8 +9,11 @@ import handfast.Received;
 import handfast.RejectException;
 import java.sql.Statement;
 import java.util.List;
+import java.util.concurrent.locks.Lock;
+import java.util.concurrent.locks.ReentrantLock;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.boot.test.system.CapturedOutput;
 import org.springframework.dao.DataAccessException;
@@ -122,6 +126,58 @@ class ServiceTest extends WithHabits {
         Habits.habit = order -> List.of(Isolation.READ_UNCOMMITTED, Isolation.DEFAULT).forEach(this::bookIsolation);
         assertFails("lower isolation level", handfast::drain);
         assertBooked("repeatable read", "repeatable read", "repeatable read", "repeatable read");
+    }
+
+    private synchronized void inMethod(Runnable work) {
+        work.run();
+    }
+
+    private void under(String lock, Runnable work) {
+        Lock explicit = new ReentrantLock();
+        if ("block".equals(lock)) {
+            synchronized (this) {
+                work.run();
+            }
+        } else if ("Lock".equals(lock)) {
+            explicit.lock();
+            try {
+                work.run();
+            } finally {
+                explicit.unlock();
+            }
+        } else if ("method".equals(lock)) {
+            inMethod(work);
+        } else {
+            work.run();
+        }
+    }
+
+    @ParameterizedTest
+    @CsvSource({"method, true", "block, true", "Lock, true", "block, false"})
+    void aLockThatWouldEndBeforeTheCommitFailsTheDelivery(String lock, boolean hasService) throws Exception {
+        Runnable write = hasService ? () -> in(Propagation.REQUIRED, () -> book("lost")) : () -> book("lost");
+        assertFails("the lock at habits.ServiceTest.",
+            () -> deliver("orders", () -> assertThrows(RuntimeException.class, () -> under(lock, write))));
+        assertBooked();
+    }
+
+    @Test
+    void aLockThatLosesNoUpdateIsAllowed() throws Exception {
+        TransactionTemplate reader = new TransactionTemplate(manager);
+        reader.setReadOnly(true);
+        // The interceptor's lock encloses the commit.
+        Habits.interceptor = (message, invocation) -> inMethod(() -> assertDoesNotThrow(invocation::proceed));
+        try {
+            deliver("orders", () -> {
+                inMethod(() -> reader.executeWithoutResult(status -> jdbc.execute("select 1")));
+                in(Propagation.REQUIRED, () -> inMethod(() -> book("inside")));
+                under("no lock", () -> book("beside"));
+            });
+        } finally {
+            Habits.interceptor = Habits.logging();
+        }
+        deliver("payments", () -> inMethod(() -> in(Propagation.REQUIRED, () -> book("plain"))));
+        assertEquals(List.of("inside", "beside", "plain"), handfast.texts("shipments"));
     }
 
     @Test

@@ -79,12 +79,6 @@ final class HibernateHooks {
         }
     }
 
-    /** Returns whether Hibernate has called this thread's code, such as an entity listener, which must not flush. */
-    static boolean isInCallback() {
-        return StackWalker.getInstance()
-            .walk(frames -> frames.anyMatch(frame -> frame.getClassName().startsWith("org.hibernate.")));
-    }
-
     boolean flushesAtCommit() {
         return session.getHibernateFlushMode() != FlushMode.MANUAL;
     }

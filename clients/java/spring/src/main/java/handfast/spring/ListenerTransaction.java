@@ -76,6 +76,7 @@ final class ListenerTransaction {
     }
 
     Connection connection() {
+        Services.beforeStatement();
         begin();
         checkTenant(database::hasSameTarget);
         return database.connection();

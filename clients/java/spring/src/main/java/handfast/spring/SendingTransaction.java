@@ -9,6 +9,7 @@ import handfast.jms.OuterTransaction;
 import java.sql.Connection;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.regex.Pattern;
 import javax.sql.DataSource;
 import org.apache.commons.logging.Log;
 import org.apache.commons.logging.LogFactory;
@@ -24,6 +25,8 @@ import org.springframework.transaction.support.TransactionSynchronization;
  */
 final class SendingTransaction implements OuterTransaction, TransactionSynchronization {
     private static final Log LOG = LogFactory.getLog(SendingTransaction.class);
+    private static final Pattern JPA_PROVIDER =
+        Pattern.compile("org\\.(hibernate|eclipse\\.persistence|apache\\.openjpa|datanucleus)\\.");
 
     private record Prepared(Handfast client, String transactionId) { }
 
@@ -67,7 +70,7 @@ final class SendingTransaction implements OuterTransaction, TransactionSynchroni
             kept.add(new Kept(client, queue, message, options));
         } else {
             HibernateHooks hibernate = DatabaseTransaction.hibernateOf(entityManager);
-            if (hibernate != null && hibernate.flushesAtCommit() && !HibernateHooks.isInCallback()) {
+            if (entityManager != null && (hibernate == null || hibernate.flushesAtCommit()) && !isInJpaCallback()) {
                 // The locks of the changed rows give the messages of two transactions the order of their changes.
                 status.flush();
             }
@@ -76,6 +79,12 @@ final class SendingTransaction implements OuterTransaction, TransactionSynchroni
                 return new Prepared(client, tx.id());
             }));
         }
+    }
+
+    /** Returns whether the provider has called this thread's code, such as an entity listener, which must not flush. */
+    private static boolean isInJpaCallback() {
+        return StackWalker.getInstance()
+            .walk(frames -> frames.anyMatch(frame -> JPA_PROVIDER.matcher(frame.getClassName()).lookingAt()));
     }
 
     @Override

@@ -75,6 +75,23 @@ final class Services implements AutoCloseable {
         }
     }
 
+    /** With another provider, a statement outside of a service would commit at once. */
+    static void beforeStatement() {
+        Services current = CURRENT.get();
+        if (current != null && !current.settings.isTransactional && current.running == null
+                && !current.hasListenerEnded) {
+            current.checkHoldsNoLock("a statement");
+        }
+    }
+
+    private void checkHoldsNoLock(String work) {
+        HeldLocks.find().ifPresent(holder -> {
+            throw transaction.refuse(work + " is refused, because the lock at " + holder + " would end before the "
+                + "commit, and other threads would read the old rows. Lock the row with SELECT ... FOR UPDATE instead, "
+                + "take the lock in a ListenerInterceptor, or only read there, in a readOnly service");
+        });
+    }
+
     private void checkNewTransaction(TransactionDefinition definition) {
         if (tenantAfterListener != null && tenantAfterListener.equals(transaction.database().currentTenant())) {
             throw transaction.refuse(nameOf(definition) + AFTER_TENANT);
@@ -105,6 +122,9 @@ final class Services implements AutoCloseable {
     }
 
     private void begin(String name, TransactionStatus status, TransactionDefinition definition) {
+        if (!definition.isReadOnly()) {
+            checkHoldsNoLock(name);
+        }
         BooleanSupplier undo = transaction.hasBegun() || transaction.isRollbackOnly() ? null : transaction.mark();
         boolean hasLevel = definition.getIsolationLevel() != TransactionDefinition.ISOLATION_DEFAULT;
         transaction.requireIsolation(name, (hasLevel ? definition : settings.definition).getIsolationLevel(),

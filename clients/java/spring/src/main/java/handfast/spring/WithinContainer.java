@@ -6,7 +6,9 @@ import java.lang.reflect.Method;
 import java.util.Set;
 import org.springframework.beans.factory.ListableBeanFactory;
 import org.springframework.beans.factory.annotation.BeanFactoryAnnotationUtils;
+import org.springframework.core.annotation.AnnotatedElementUtils;
 import org.springframework.jms.connection.JmsTransactionManager;
+import org.springframework.scheduling.annotation.Async;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.interceptor.NoRollbackRuleAttribute;
@@ -74,6 +76,10 @@ final class WithinContainer extends ListenerContainer {
         }
         if (!hasOptedOut && declared != null && namesOtherManager(declared.getQualifier(), beans)) {
             throw refuse("its @Transactional names another manager than that of " + settings.resource);
+        }
+        if (!hasOptedOut && method != null && (AnnotatedElementUtils.hasAnnotation(method, Async.class)
+                || AnnotatedElementUtils.hasAnnotation(method.getDeclaringClass(), Async.class))) {
+            throw refuse("@Async would consume its message before the work. Remove that, and raise its concurrency");
         }
         if (isOfDatabase(getTransactionManager())) {
             // Spring would begin this transaction before the method, and so ignore the settings of its annotation.

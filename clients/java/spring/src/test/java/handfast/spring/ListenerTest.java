@@ -74,8 +74,12 @@ import org.springframework.jms.listener.DefaultMessageListenerContainer;
 import org.springframework.jms.listener.SessionAwareMessageListener;
 import org.springframework.messaging.handler.annotation.SendTo;
 import org.springframework.messaging.handler.annotation.support.DefaultMessageHandlerMethodFactory;
+import org.springframework.orm.jpa.EntityManagerFactoryUtils;
 import org.springframework.orm.jpa.JpaTransactionManager;
 import org.springframework.orm.jpa.LocalContainerEntityManagerFactoryBean;
+import org.springframework.orm.jpa.persistenceunit.PersistenceManagedTypes;
+import org.springframework.orm.jpa.vendor.EclipseLinkJpaVendorAdapter;
+import org.springframework.scheduling.annotation.Async;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionExecution;
 import org.springframework.transaction.TransactionExecutionListener;
@@ -162,6 +166,9 @@ class ListenerTest {
 
         @Transactional(propagation = Propagation.NOT_SUPPORTED)
         public void optOut(String order) { }
+
+        @Async
+        public void later(String order) { }
 
         @JmsListener(destination = "supported")
         @Transactional(propagation = Propagation.SUPPORTS, readOnly = true)
@@ -500,6 +507,28 @@ class ListenerTest {
             beforeCompletion(() -> note.edit("late", () -> ship("updated")));
         }).shipments());
         assertEquals(List.of("late"), database.column("select body from note"));
+    }
+
+    @Test
+    void eclipseLinkFlushesBeforeASendOutsideOfAListener() throws Exception {
+        var jpa = new LocalContainerEntityManagerFactoryBean();
+        jpa.setDataSource(jdbc.getDataSource());
+        jpa.setJpaVendorAdapter(new EclipseLinkJpaVendorAdapter());
+        jpa.setManagedTypes(PersistenceManagedTypes.of(Shop.Note.class.getName()));
+        jpa.setJpaPropertyMap(Map.of("eclipselink.weaving", "false", "eclipselink.id-validation", "NULL"));
+        jpa.afterPropertiesSet();
+        var own = new JpaTransactionManager(jpa.getObject());
+        var jms = new HandfastConnectionFactory(server.url());
+        var sends = new TransactionalSends("shop", jdbc::getDataSource);
+        sends.addManager(own);
+        sends.addFactory(jms);
+        new TransactionTemplate(own).executeWithoutResult(status -> {
+            EntityManagerFactoryUtils.getTransactionalEntityManager(jpa.getObject()).find(Shop.Note.class, 0)
+                .edit("linked", () -> new JmsTemplate(jms).convertAndSend("shipments", "flushed"));
+            new JmsTemplate(jms).convertAndSend("shipments", "sent");
+        });
+        jpa.destroy();
+        assertEquals(List.of("flushed", "sent"), server.texts("shipments"));
     }
 
     @Test
@@ -884,6 +913,7 @@ class ListenerTest {
         factory.setBeanFactory(context.getBeanFactory());
         assertRefused(factory, "apart", "propagation");
         assertRefused(factory, "archive", "another manager");
+        assertRefused(factory, "later", "@Async");
         factory.setSessionTransacted(false);
         assertRefused(factory, "answer", "a transacted session");
         factory.setAtomicByDefault(false);
