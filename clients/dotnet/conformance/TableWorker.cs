@@ -58,13 +58,7 @@ internal static class TableWorker
     {
         "none" => null,
         "join" => HandlerDatabase.Join(Resource, Connect),
-        "within" => HandlerDatabase.Within<DbTransaction>(Resource, async run =>
-        {
-            await using var connection = Connect();
-            await using var work = await connection.BeginTransactionAsync();
-            await run(work, sql => work.ExecuteAsync(sql));
-            await work.CommitAsync();
-        }),
+        "within" => new TestDatabase(Resource, Setting("DATABASE")!).Within(),
         _ => throw new ArgumentException($"unknown mode {mode}"),
     };
 

@@ -2,10 +2,10 @@ package tenants;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
+import static tenants.WithInvoices.TENANT;
 
 import handfast.junit.HandfastFixture;
 import java.util.List;
-import java.util.Map;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.Test;
 import org.springframework.beans.factory.annotation.Autowired;
@@ -15,7 +15,6 @@ import org.springframework.context.annotation.Bean;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DriverManagerDataSource;
 import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
-import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
 import org.springframework.jms.annotation.JmsListener;
 import org.springframework.jms.core.JmsTemplate;
 import org.springframework.transaction.TransactionDefinition;
@@ -25,7 +24,6 @@ import shop.WithPostgres;
 /** Services that set their tenant themselves, which a lazy proxy around a routing data source allows. */
 @SpringBootTest(classes = LazyRoutingTest.Application.class, properties = "spring.profiles.active=jdbc")
 class LazyRoutingTest extends WithPostgres {
-    private static final ThreadLocal<String> TENANT = new ThreadLocal<>();
     private static volatile Runnable listener;
 
     @Autowired HandfastFixture handfast;
@@ -37,17 +35,9 @@ class LazyRoutingTest extends WithPostgres {
     static class Application {
         @Bean
         static DataSource dataSource() {
-            AbstractRoutingDataSource router = new AbstractRoutingDataSource() {
-                @Override
-                protected Object determineCurrentLookupKey() {
-                    return TENANT.get();
-                }
-            };
-            router.setDefaultTargetDataSource(new DriverManagerDataSource(DATABASE.jdbcUrl()));
-            router.setTargetDataSources(
-                Map.of("acme", new DriverManagerDataSource(DATABASE.jdbcUrl() + "&ApplicationName=acme")));
-            router.afterPropertiesSet();
-            return new LazyConnectionDataSourceProxy(router);
+            String url = DATABASE.jdbcUrl();
+            return new LazyConnectionDataSourceProxy(WithInvoices.router(
+                new DriverManagerDataSource(url), "acme", new DriverManagerDataSource(url + "&ApplicationName=acme")));
         }
 
         @JmsListener(destination = "orders")

@@ -117,16 +117,8 @@ public abstract class WithInvoices extends WithPostgres {
     static class Application {
         @Bean
         static DataSource dataSource() {
-            AbstractRoutingDataSource router = new AbstractRoutingDataSource() {
-                @Override
-                protected Object determineCurrentLookupKey() {
-                    return TENANT.get();
-                }
-            };
-            router.setDefaultTargetDataSource(new DriverManagerDataSource(JDBC_URL, USER, PASSWORD));
-            router.setTargetDataSources(Map.of("remote",
-                new DriverManagerDataSource(JDBC_URL.replaceFirst("[^/]*$", "template1"), USER, PASSWORD)));
-            return router;
+            return router(new DriverManagerDataSource(JDBC_URL, USER, PASSWORD), "remote",
+                new DriverManagerDataSource(JDBC_URL.replaceFirst("[^/]*$", "template1"), USER, PASSWORD));
         }
 
         @Bean
@@ -159,6 +151,19 @@ public abstract class WithInvoices extends WithPostgres {
         public void takeAtLeastOnce(String tenant) {
             take(tenant);
         }
+    }
+
+    static DataSource router(DataSource shared, String tenant, DataSource own) {
+        AbstractRoutingDataSource router = new AbstractRoutingDataSource() {
+            @Override
+            protected Object determineCurrentLookupKey() {
+                return TENANT.get();
+            }
+        };
+        router.setDefaultTargetDataSource(shared);
+        router.setTargetDataSources(Map.of(tenant, own));
+        router.afterPropertiesSet();
+        return router;
     }
 
     @BeforeEach

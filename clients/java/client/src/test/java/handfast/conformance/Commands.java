@@ -14,6 +14,7 @@ import handfast.Received;
 import handfast.Sent;
 import handfast.Signer;
 import handfast.TemporaryQueue;
+import handfast.TestHandler;
 import handfast.Transaction;
 import handfast.TrustedKeys;
 import handfast.UnknownOutcomeException;
@@ -21,7 +22,6 @@ import java.nio.file.Path;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.SQLException;
-import java.sql.Statement;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
@@ -91,9 +91,7 @@ final class Commands {
         Body body = new Body();
         Transaction tx = body.enter(target, command.text("resource"), sql -> {
             if (!"nothing".equals(command.text("execute"))) {
-                try (Statement statement = connection.createStatement()) {
-                    statement.execute(sql);
-                }
+                TestHandler.run(connection, sql);
             }
         });
         String name = command.text(target == tx ? "on" : "name");

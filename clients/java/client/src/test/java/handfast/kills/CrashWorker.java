@@ -13,13 +13,13 @@ import handfast.NotCommittedException;
 import handfast.Received;
 import handfast.RolledBackException;
 import handfast.TestDatabase;
+import handfast.TestHandler;
 import handfast.TestHistory;
 import handfast.Transaction;
 import java.sql.Connection;
 import java.sql.DriverManager;
 import java.sql.PreparedStatement;
 import java.sql.SQLException;
-import java.sql.Statement;
 import java.time.Duration;
 import java.util.Deque;
 import java.util.Map;
@@ -93,7 +93,7 @@ public final class CrashWorker {
             try {
                 if (IS_ODBC) {
                     connection.setAutoCommit(false);
-                    tx.within("ledger", sql -> execute(connection, sql), () -> handle(tx, order, connection));
+                    tx.within("ledger", sql -> TestHandler.run(connection, sql), () -> handle(tx, order, connection));
                 } else {
                     handle(tx, order, tx.join("ledger", connection));
                 }
@@ -137,12 +137,6 @@ public final class CrashWorker {
             end.run();
         } catch (SQLException error) {
             System.err.println(error);
-        }
-    }
-
-    private static void execute(Connection db, String sql) throws SQLException {
-        try (Statement statement = db.createStatement()) {
-            statement.execute(sql);
         }
     }
 

@@ -25,7 +25,6 @@ import java.lang.reflect.Proxy;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Set;
-import java.util.UUID;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
@@ -42,7 +41,7 @@ import org.junit.jupiter.api.io.TempDir;
 class OutboundAdapterTest extends ServerFixture {
     private final HandfastResourceAdapter adapter = new HandfastResourceAdapter();
     private final HandfastManagedConnectionFactory managed = new HandfastManagedConnectionFactory();
-    private final Xid xid = new TestXid(7, UUID.randomUUID().toString(), "pool");
+    private final Xid xid = TestXid.fresh();
     private ManagedConnection pooled;
     private XAResource resource;
     private ConnectionFactory bound;

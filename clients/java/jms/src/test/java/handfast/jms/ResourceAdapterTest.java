@@ -16,7 +16,6 @@ import java.lang.reflect.Proxy;
 import java.util.Hashtable;
 import java.util.List;
 import java.util.Map;
-import java.util.UUID;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.LinkedBlockingQueue;
@@ -43,7 +42,7 @@ class ResourceAdapterTest extends ServerFixture {
      * resource, {@code beforeDelivery} and {@code afterDelivery} throw, because Liberty would log errors.
      */
     private final class Endpoint implements MessageEndpoint, MessageListener {
-        private final Xid xid = new TestXid(7, UUID.randomUUID().toString(), "bean");
+        private final Xid xid = TestXid.fresh();
         private final XAResource resource;
 
         Endpoint(XAResource resource) {

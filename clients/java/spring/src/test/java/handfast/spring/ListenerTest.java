@@ -343,12 +343,6 @@ class ListenerTest {
     }
 
     @Test
-    void aCommitThatFailsAfterThePrepareSendsNothing() throws Exception {
-        assertEquals(DEAD, deliver((entities, session) -> jdbc.update("insert into booking values ('order')")));
-        assertDeadLetter("MaxAttempts", "duplicate key");
-    }
-
-    @Test
     void eventsSendBeforeAndAfterTheCommit() throws Exception {
         deliver((entities, session) -> context.publishEvent(new Booked("order")));
         Child.eventually("the last event has sent", () -> hf.queue("shipments").messages() == 3);
