@@ -368,9 +368,11 @@ impl Manager {
             let error = format!("blocked its queue for {}: {error}", duration_text(limit));
             return Fate { blame: Some(Blame::Reject { error }.shortened()), ..Fate::default() };
         }
-        let counts = self.returned.has_committed_since(key, consumer.origin)
-            || history.conflicts_since.is_some_and(|since| has_lasted(&since, CONFLICTS_UNCOUNTED_FOR))
-            || is(Mutant::CountsUnseenOutages);
+        // The commits of others cause a conflict, so they say nothing against its message (P191).
+        let counts = match history.conflicts_since {
+            Some(since) => has_lasted(&since, CONFLICTS_UNCOUNTED_FOR),
+            None => self.returned.has_committed_since(key, consumer.origin),
+        } || is(Mutant::CountsUnseenOutages);
         // A rejection without `on_return` succeeds only while no consumer holds the message.
         let delay = if is_stalled(history, cx.now) { OUTAGE_DELAY } else { Duration::ZERO };
         Fate { blame: counts.then(|| Blame::Unknown { error: error.to_owned() }), delay, ..Fate::default() }

@@ -44,7 +44,7 @@ pub(super) struct History {
     pub outages: u32,
     /// Since when other messages have had to wait for it, in an outage that the server does not see (P134).
     pub blocks_since: Option<Timestamp>,
-    /// Since when each of its failures has been that of an optimistic lock (P191).
+    /// Since when each of its failures has been a conflict (P191).
     pub conflicts_since: Option<Timestamp>,
     /// How often it has waited after an error of the schema, and in which group last, unless that was released (P190).
     pub schema_waits: u32,

@@ -342,6 +342,11 @@ const RULES: &[(&str, &str, &[&str])] = &[
         "a stale entity blocks a listener for ever",
         &["crates/queue/tests/queue/leader/schema.rs::p191_only_a_conflict_counts_after_thirty_seconds"],
     ),
+    (
+        "P191",
+        "the orders that update one counter become dead letters",
+        &["crates/queue/tests/queue/leader/schema.rs::p191_the_commits_of_others_do_not_make_a_conflict_count"],
+    ),
     ("P135", "a message that blocks an event loop takes its neighbours to the dead letters", &["redelivers-together"]),
     ("P171", "a mailing that outlasts its timeout runs beside its own retry", &["returns-while-running"]),
     (

@@ -485,3 +485,14 @@ fn p191_only_a_conflict_counts_after_thirty_seconds() {
         assert_eq!((consumer.dead_letters(), consumer.committed.len() as u64), (dead_letters, dead_letters));
     }
 }
+
+#[test]
+fn p191_the_commits_of_others_do_not_make_a_conflict_count() {
+    let mut consumer = Consumer::new(&[("order", "key"), ("max-abandoned", "1")]);
+    consumer.send(1);
+    let conflict = |number| (number == 0).then(|| Blame::Conflict { error: "the row has changed".to_owned() });
+    consumer.run_with_traffic(20, conflict);
+    assert_eq!((consumer.dead_letters(), consumer.committed_of(1..20).len()), (0, 19));
+    consumer.run(2, migrated);
+    assert_eq!(consumer.committed_of(0..1), [0]);
+}
