@@ -37,10 +37,10 @@ use tokio::time::{Instant, timeout};
 use crate::branch::enlist::{EnlistError, Enlisted};
 use crate::branch::script::ScriptErrors;
 use crate::branch::{Branch, roll_back_branches, roll_back_databases};
-use crate::commit::outcome::{CommitOutcome, InDoubt, KnownOutcome, known};
+use crate::commit::outcome::{CommitOutcome, InDoubt};
 use crate::commit::role::Role;
 use crate::commit::within::{Within, check_rolled_back, not_known};
-use crate::error::{Cause, RefusalCode, RequestError};
+use crate::error::{RefusalCode, RequestError};
 use crate::limits::{COMMIT_ANSWERED_WITHIN, OUTCOME_ASKED_FOR};
 use crate::pool::Pool;
 use crate::send::SendError;
@@ -205,10 +205,7 @@ impl Ending {
         // No `go` came, and a late one is ignored: the last resource rolls back (P21).
         roll_back_last(last).await;
         let outcome = match answer {
-            Ok(Ok(Answer::Outcome(outcome))) => match known(&outcome) {
-                KnownOutcome::Undecided { .. } => self.in_doubt().ask_until(deadline).await,
-                known => self.in_doubt().conclude(known),
-            },
+            Ok(Ok(Answer::Outcome(outcome))) => self.in_doubt().settle(&outcome, deadline).await,
             Ok(Err(error)) if self.had_no_effect(&error) => {
                 let reason = error.to_string();
                 let cause =
@@ -228,47 +225,35 @@ impl Ending {
         }
     }
 
-    /// Rolls back the databases first, so that their rows are free when the messages are back in their queues. Returns the blame
-    /// that the coordinator was told.
+    /// Rolls back with the application's blame. Returns the blame that the coordinator was told.
     pub async fn roll_back(mut self, blame: Blame) -> Result<Blame, RequestError> {
-        roll_back_databases(&mut self.branches).await;
-        if let Some(BranchFailure { cause: RollbackCause::RowsMayBeStored { .. }, blame, .. }) = self.failure.clone() {
-            return self.abandon(blame.clone().into()).await.map(|_| blame);
-        }
         // The application may pardon a message that the client would blame, which is no outage.
         let failure = self.failure.clone().filter(|failure| blame != Blame::None || failure.blame == Blame::None);
-        let failure = failure.as_ref().filter(|_| self.counts_attempts);
-        let blame = self.fair(blame).await;
-        self.roll_back_branches(reported(&blame, failure)).await;
-        self.settle_request().await;
-        let is_fair = blame == Blame::None || self.elsewhere().await.is_none();
-        let blame = if is_fair { blame } else { Blame::None };
-        let applied = self.send_rollback(reported(&blame, failure)).await?;
-        Ok(if applied.advice.is_empty() || applied.kind != Kind::Reject {
-            blame
-        } else {
-            Blame::Reject { error: applied.advice }
-        })
+        let is_excused = blame != Blame::None && self.is_excused(matches!(blame, Blame::Message { .. })).await;
+        let blame = self.rejection().unwrap_or(if is_excused { Blame::None } else { blame });
+        let reported = reported(&blame, failure.as_ref().filter(|_| self.counts_attempts));
+        let AppliedBlame { kind, advice, .. } = self.roll_back_all(reported).await?;
+        Ok(if advice.is_empty() || kind != Kind::Reject { blame } else { Blame::Reject { error: advice } })
     }
 
-    /// Rolls back after a failure of unknown cause (P103), or for an outage. Returns the blame that applies.
+    /// Lets the server decide the blame, unless this client knows more than the causes say. Returns the one that applies.
     pub async fn abandon(mut self, blame: v1::Blame) -> Result<AppliedBlame, RequestError> {
+        let is_excused = blame.kind() == Kind::Message && self.is_excused(true).await;
+        let blame = if is_excused { v1::Blame::outage(blame.error) } else { blame };
+        self.roll_back_all(self.rejection().map_or(blame, Into::into)).await
+    }
+
+    /// The blame that prevails over any other, because rows may be stored.
+    fn rejection(&self) -> Option<Blame> {
+        let failure = self.failure.as_ref()?;
+        matches!(failure.cause, RollbackCause::RowsMayBeStored { .. }).then(|| failure.blame.clone())
+    }
+
+    /// Rolls back the databases first, so that their rows are free when the messages are back in their queues.
+    async fn roll_back_all(&mut self, blame: v1::Blame) -> Result<AppliedBlame, RequestError> {
         self.roll_back_branches(blame.clone()).await;
         self.settle_request().await;
         self.send_rollback(blame).await
-    }
-
-    /// Like [`Self::abandon`], but overrules the causes if this client knows more than they say.
-    pub async fn roll_back_with_causes(mut self, blame: v1::Blame) -> Result<AppliedBlame, RequestError> {
-        roll_back_databases(&mut self.branches).await;
-        if let Some(BranchFailure { cause: RollbackCause::RowsMayBeStored { .. }, blame, .. }) = self.failure.clone() {
-            return self.abandon(blame.into()).await;
-        }
-        self.settle_request().await;
-        let is_excused = blame.kind() == Kind::Message
-            && (self.fair(Blame::Message { error: String::new() }).await == Blame::None
-                || self.elsewhere().await.is_some());
-        self.abandon(if is_excused { v1::Blame::outage(blame.error) } else { blame }).await
     }
 
     /// With an early marker, the coordinator rolls back the other queue managers, once it knows whether rows are stored
@@ -343,9 +328,8 @@ impl Ending {
             // The server would believe a rollback (P11).
             let blame = (!blame.causes.is_empty()).then(|| Box::new(blame));
             let report = v1::ReportOutcome { gtrid, committed: false, ahead: false, blame };
-            let late = |_| RequestError::Lost { server: self.session.server().clone(), cause: Cause::TimedOut };
-            let answer = timeout(OUTCOME_ASKED_FOR, self.session.send_request(Ask::ReportOutcome(report))).await;
-            let outcome = expect_response!(self.session, answer.map_err(late)??, Outcome, "report")?;
+            let answer = self.session.send_within(Ask::ReportOutcome(report), OUTCOME_ASKED_FOR).await?;
+            let outcome = expect_response!(self.session, answer, Outcome, "report")?;
             return check_rolled_back(&outcome).map(|()| reported);
         }
         let by_dependent = matches!(self.role, Role::Dependent(_));
@@ -388,8 +372,7 @@ impl Ending {
         if !self.counts_attempts && !is_rejection {
             failure.blame = Blame::None;
         }
-        let blame = self.blame_of(&failure);
-        self.roll_back_branches(blame).await;
+        self.roll_back_branches(self.blame_of(&failure)).await;
         self.settle_request().await;
         if (failure.blame != Blame::None || self.script_errors.has_failure())
             && !is_rejection
@@ -431,7 +414,7 @@ impl Ending {
                 last.roll_back().await;
                 self.joining = None;
                 // Without the report, a fence finds the rollback (P12).
-                timeout(OUTCOME_ASKED_FOR, self.abandon(v1::Blame::outage(error.clone()))).await.ok();
+                timeout(OUTCOME_ASKED_FOR, self.roll_back_all(v1::Blame::outage(error.clone()))).await.ok();
                 return CommitOutcome::RolledBack { why: RollbackCause::Database { resource, error } };
             }
         }
@@ -491,7 +474,7 @@ impl Ending {
         mut decided: Option<oneshot::Sender<()>>,
     ) -> (CommitOutcome, Option<AppliedBlame>) {
         let deadline = Instant::now() + OUTCOME_ASKED_FOR;
-        let (ahead, mut applied) = (decided.is_some(), None);
+        let ahead = decided.is_some();
         let blame = (!committed).then(|| {
             let failed = v1::Blame::outage("the database could not commit".to_owned());
             Box::new(self.with_script_errors(if self.counts_attempts { failed } else { Blame::None.into() }))
@@ -505,30 +488,19 @@ impl Ending {
                     // The caller may be gone.
                     decided.send(()).ok();
                 }
-                let answer = match asked {
-                    Ok(pending) => pending.await,
-                    Err(error) => Err(error),
-                };
-                match answer {
-                    Ok(Answer::Outcome(outcome)) => match known(&outcome) {
-                        KnownOutcome::Undecided { .. } => return None,
-                        known => {
-                            applied = Some(AppliedBlame::new(Kind::Outage, outcome));
-                            return Some(self.in_doubt().conclude(known));
-                        }
-                    },
+                match async { asked?.await }.await {
+                    Ok(Answer::Outcome(outcome)) => return Some(outcome),
                     Err(RequestError::Lost { .. } | RequestError::Unreachable { .. }) => {}
                     // It knows the outcome already, or cannot tell it now. Ask for it.
                     Ok(_) | Err(_) => return None,
                 }
             }
         };
-        let outcome = match tokio::time::timeout_at(deadline, reporting).await {
-            Ok(Some(outcome)) => outcome,
-            Ok(None) => self.in_doubt().ask_until(deadline).await,
-            Err(_) => CommitOutcome::Unknown(self.in_doubt()),
-        };
-        (outcome, applied)
+        match tokio::time::timeout_at(deadline, reporting).await {
+            Ok(Some(it)) => (self.in_doubt().settle(&it, deadline).await, Some(AppliedBlame::new(Kind::Outage, it))),
+            Ok(None) => (self.in_doubt().ask_until(deadline).await, None),
+            Err(_) => (CommitOutcome::Unknown(self.in_doubt()), None),
+        }
     }
 
     pub fn in_doubt(&self) -> InDoubt {

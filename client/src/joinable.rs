@@ -1,12 +1,6 @@
 //! The application's own connection pools, from which [`Transaction::join`] takes a connection.
 
 mod adapter;
-#[cfg(feature = "sqlx-mysql")]
-mod mysql;
-#[cfg(feature = "sqlx-postgres")]
-mod postgres;
-#[cfg(feature = "sqlx-sqlite")]
-mod sqlite;
 #[cfg(feature = "sqlx")]
 pub(crate) mod sqlx;
 

@@ -197,10 +197,6 @@ pub const PREFETCH_STALE_AFTER: Duration = Duration::from_millis(250);
 /// While receives ahead find no message, only every so many transactions try one.
 pub const PREFETCH_PAUSE_MAX: usize = 64;
 
-/// A joined connection of sqlx that is busy for this long before its rollback has its session ended.
-#[cfg(feature = "sqlx")]
-pub(crate) const ROLLBACK_AWAITED_FOR: Duration = Duration::from_secs(1);
-
 /// The wait of a worker's receive, which bounds the time to stop. A cancelled receive could lock a message.
 pub(crate) const WORKER_WAIT: Duration = Duration::from_secs(1);
 pub(crate) const WORKER_WAIT_UNTIL_EMPTY: Duration = Duration::from_millis(200);

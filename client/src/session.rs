@@ -17,6 +17,7 @@ use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use bytes::Bytes;
 use handfast_protocol::Blame;
@@ -179,6 +180,23 @@ impl Session {
     /// Sends a request and waits for the response. Cancellation has an effect only until the request is sent.
     pub async fn send_request(&self, ask: Ask) -> Result<Answer, RequestError> {
         self.start_ask(ask, None).await?.await
+    }
+
+    /// Like [`Self::send_request`], but takes the request for lost after `limit`.
+    pub async fn send_within(&self, ask: Ask, limit: Duration) -> Result<Answer, RequestError> {
+        tokio::time::timeout(limit, self.send_request(ask)).await.map_err(|_| self.timed_out())?
+    }
+
+    pub fn timed_out(&self) -> RequestError {
+        RequestError::Lost { server: self.server().clone(), cause: Cause::TimedOut }
+    }
+
+    /// Asks for the verdict on a blame's causes, without a rollback (P170).
+    pub async fn classify(&self, blame: v1::Blame) -> Option<v1::TransactionOutcome> {
+        match self.send_request(Ask::Classify(v1::Classify { blame: Some(blame) })).await {
+            Ok(Answer::Outcome(verdict)) => Some(verdict),
+            Ok(_) | Err(_) => None,
+        }
     }
 
     /// Sends a request whose response is `Done`.

@@ -7,7 +7,6 @@ pub(crate) mod delegated;
 mod group;
 pub(crate) mod home;
 mod join;
-mod local_blame;
 mod own_pool;
 mod shared;
 mod timers;
@@ -17,33 +16,22 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-#[cfg(any(feature = "mysql", feature = "postgres", feature = "sqlite"))]
-use handfast_db::Lent;
-use handfast_db::{BranchFailure, DatabaseBranch, Decision, RollbackCause};
-#[cfg(feature = "mysql")]
-use handfast_db_mysql::{LentConn, MysqlBranch};
-#[cfg(feature = "postgres")]
-use handfast_db_postgres::{LentClient, PostgresBranch};
-#[cfg(feature = "sqlite")]
-use handfast_db_sqlite::{LentConnection, SqliteBranch};
+use handfast_db::{BranchFailure, Decision};
 use handfast_protocol::limits::IDS_PER_MESSAGE_MAX;
-use handfast_protocol::{Blame, GlobalId, MessageId, PreparedName, Resource, ResourceKind, ResourceName, Timestamp};
+use handfast_protocol::{Blame, GlobalId, MessageId, Resource, ResourceName, Timestamp};
 use handfast_wire::v1::move_message::To;
 use handfast_wire::{Malformed, v1};
-use join::other_kind;
 use timers::Timers;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::branch::Branch;
-use crate::branch::enlist::EnlistError;
 use crate::branch::queue_work::QueueWork;
-use crate::branch::queues::QueuesBranch;
 use crate::branch::script::ScriptErrors;
 use crate::commit::Ending;
 use crate::commit::outcome::{CommitOutcome, InDoubt, NotCommitted};
 use crate::commit::phase_two::PhaseTwo;
-use crate::commit::request::{CommitRequest, LastSends, last_sends};
+use crate::commit::request::{CommitRequest, LastSends};
 use crate::commit::role::Role;
 use crate::commit::within::Within;
 use crate::error::RequestError;
@@ -57,7 +45,6 @@ use crate::receive::{self, ReceiveError, millis};
 use crate::send::options::SendOptions;
 use crate::send::{self, Outgoing, SendError};
 use crate::session::{Ask, Session, expect_response};
-use crate::transaction::delegated::Delegated;
 use crate::worker::signals::Signals;
 
 /// A transaction that spans queues and databases. End it with [`Transaction::commit`] or [`Transaction::rollback`].
@@ -67,7 +54,8 @@ use crate::worker::signals::Signals;
 /// process, unless a registered database is down. A handler that always returns early with `?` therefore cannot block
 /// its queue.
 ///
-/// If its timeout passes before the commit, its sessions at the joined databases end, and their statements fail.
+/// If its timeout passes before the commit, its sessions at the joined databases end, and their statements fail. On a
+/// connection of your own pool, that takes a statement or a pause as long as the timeout.
 #[derive(Debug)]
 #[must_use = "a transaction that is dropped rolls back"]
 pub struct Transaction {
@@ -398,166 +386,6 @@ impl Transaction {
     fn push_last_send(&mut self, queue: &str, message: Message, key: Option<String>) {
         assert!(!self.is_prepared(), "the transaction is prepared; send before the prepare");
         self.last_sends.push(queue, message, key);
-    }
-
-    /// Returns the branch at a registered PostgreSQL database, enlisting the database on first use.
-    #[cfg(feature = "postgres")]
-    pub async fn postgres(&mut self, name: &str) -> Result<&mut PostgresBranch, EnlistError> {
-        self.branch_of(name, "postgres").await
-    }
-
-    /// Like [`Self::postgres`], for SQLite. Waits while another transaction in this process is writing to the database.
-    #[cfg(feature = "sqlite")]
-    pub async fn sqlite(&mut self, name: &str) -> Result<&mut SqliteBranch, EnlistError> {
-        self.branch_of(name, "sqlite").await
-    }
-
-    /// Like [`Self::postgres`], for MariaDB or MySQL.
-    #[cfg(feature = "mysql")]
-    pub async fn mysql(&mut self, name: &str) -> Result<&mut MysqlBranch, EnlistError> {
-        self.branch_of(name, "mysql").await
-    }
-
-    /// Like [`Self::postgres`], for any database type, with named statement parameters. Used by triggers.
-    #[doc(hidden)]
-    pub async fn database(&mut self, name: &str) -> Result<&mut dyn DatabaseBranch, EnlistError> {
-        let name = resource_name(&self.own.session, name)?;
-        self.join_database(&name, None, None).await?;
-        self.database_begun(&name).await?;
-        match self.branches.get_mut(&name) {
-            Some(Branch::Database(branch)) => Ok(branch.as_mut()),
-            Some(other) => Err(other_kind(name, other.kind(), "database")),
-            None => unreachable!("it joined just above"),
-        }
-    }
-
-    /// Returns the branch at another queue manager, enlisting it on first use. The queue manager must be registered as
-    /// a service with this transaction's coordinator.
-    pub async fn queues(&mut self, name: &str) -> Result<&mut QueuesBranch, EnlistError> {
-        let name = resource_name(&self.own.session, name)?;
-        if !self.branches.contains_key(&name) {
-            self.join_queues(&name).await?;
-        }
-        match self.branches.get_mut(&name) {
-            Some(Branch::Queues(branch)) => Ok(branch),
-            Some(other) => Err(other_kind(name, other.kind(), "queues")),
-            None => unreachable!("it joined just above"),
-        }
-    }
-
-    /// Enlists the service that is registered as the participant `name`, and returns the name of its branch.
-    ///
-    /// Pass that name in your own requests to the service. The coordinator prepares the branch at the commit, and then
-    /// commits it or rolls it back. Roll back if a request to the service fails, because its effect is unknown.
-    pub async fn enlist(&mut self, name: &str) -> Result<String, EnlistError> {
-        let name = resource_name(&self.own.session, name)?;
-        if !self.branches.contains_key(&name) {
-            self.join_participant(&name).await?;
-        }
-        match self.branches[&name].kind() {
-            ResourceKind::Participant => Ok(PreparedName { id: self.id, resource: name }.to_string()),
-            kind => Err(other_kind(name, kind, "enlist")),
-        }
-    }
-
-    /// Enlists the registered database `name` using your own connection; then access it with [`Self::postgres`].
-    ///
-    /// The connection must pass the same checks as a pooled connection and must not be in a transaction. The returned
-    /// [`Lent`] gives the connection back when the transaction ends.
-    #[cfg(feature = "postgres")]
-    pub async fn enlist_postgres(
-        &mut self,
-        name: &str,
-        client: tokio_postgres::Client,
-    ) -> Result<Lent<tokio_postgres::Client>, EnlistError> {
-        let name = resource_name(&self.own.session, name)?;
-        if self.branches.contains_key(&name) {
-            return Err(EnlistError::Joined { resource: name });
-        }
-        let (give, lent) = Lent::new();
-        self.join_database(&name, Some("postgres"), Some(Box::new(LentClient(client, give)))).await?;
-        Ok(lent)
-    }
-
-    /// Like [`Self::enlist_postgres`], for SQLite. Sets the connection's busy timeout and `synchronous` pragma. The
-    /// connection must have no attached databases.
-    #[cfg(feature = "sqlite")]
-    pub async fn enlist_sqlite(
-        &mut self,
-        name: &str,
-        connection: rusqlite::Connection,
-    ) -> Result<Lent<rusqlite::Connection>, EnlistError> {
-        let name = resource_name(&self.own.session, name)?;
-        if self.branches.contains_key(&name) {
-            return Err(EnlistError::Joined { resource: name });
-        }
-        let (give, lent) = Lent::new();
-        self.join_database(&name, Some("sqlite"), Some(Box::new(LentConnection(connection, give)))).await?;
-        self.database_begun(&name).await?;
-        Ok(lent)
-    }
-
-    /// Like [`Self::enlist_postgres`], for MariaDB or MySQL. Session settings that Handfast changes are restored
-    /// afterwards.
-    #[cfg(feature = "mysql")]
-    pub async fn enlist_mysql(
-        &mut self,
-        name: &str,
-        conn: mysql_async::Conn,
-    ) -> Result<Lent<mysql_async::Conn>, EnlistError> {
-        let name = resource_name(&self.own.session, name)?;
-        if self.branches.contains_key(&name) {
-            return Err(EnlistError::Joined { resource: name });
-        }
-        let (give, lent) = Lent::new();
-        self.join_database(&name, Some("mysql"), Some(Box::new(LentConn(conn, give)))).await?;
-        Ok(lent)
-    }
-
-    /// Declares that the queue work is complete and only work at the database `name` remains. This lowers latency,
-    /// because the server persists the queue work in parallel with the database work.
-    ///
-    /// The database work is rolled back after 30 seconds, including any wait for a SQLite write lock. If the client
-    /// disconnects, its messages stay locked for as long as the database is unreachable or the file is locked.
-    ///
-    /// The queue work is persisted only at commit if this is the client's first transaction with the database, if the
-    /// database uses two-phase commit, or if the transaction has another resource.
-    pub async fn delegate(mut self, name: &str) -> Result<Delegated, EnlistError> {
-        let database = resource_name(&self.own.session, name)?;
-        self.request_commit_ahead(name).await?;
-        Ok(Delegated::new(self, database))
-    }
-
-    /// Does what [`Self::delegate`] does, but the caller must ensure that it does no more queue work. Returns whether the
-    /// time limit of a delegated transaction applies. Used by triggers.
-    #[doc(hidden)]
-    pub async fn request_commit_ahead(&mut self, name: &str) -> Result<bool, EnlistError> {
-        self.own.refuse_in_group().map_err(EnlistError::RollbackOnly)?;
-        let database = resource_name(&self.own.session, name)?;
-        if self.pool.known(&database).is_some() {
-            // The work at the database may begin while the coordinator is asked.
-            self.join_database(&database, None, None).await?;
-        }
-        // The database is known from before and the only resource, so it can join with the request to commit.
-        let can_decide = self.joining.as_ref().is_some_and(|last| last.name == database);
-        if can_decide {
-            self.stop_timers();
-        }
-        if can_decide
-            && self.failure().is_none()
-            && let Err(cause) = self.request_commit().await
-        {
-            self.own.fail(cause);
-        }
-        Ok(self.commit_request.is_some())
-    }
-
-    async fn request_commit(&mut self) -> Result<(), RollbackCause> {
-        let (sends, session) = (self.take_last_sends(), &self.own.session);
-        let messages = last_sends(session, self.id, sends).await?;
-        let started = CommitRequest::start(session, self.id, Vec::new(), messages, self.joining.as_deref()).await;
-        self.commit_request = Some(started.map_err(SendError::from)?);
-        Ok(())
     }
 
     /// Commits the transaction. A dependent cannot commit: it calls [`Self::finish`].

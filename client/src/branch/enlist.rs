@@ -34,7 +34,8 @@ impl Enlisted {
     ) -> Result<Enlisted, RequestError> {
         let marker = if script { v1::enlist::Marker::Joined } else { v1::enlist::Marker::Last }.into();
         let (gtrid, resource) = (id.to_string(), name.to_string());
-        let ask = v1::Enlist { gtrid, resource, dependent, marker, script, ..v1::Enlist::default() };
+        let ask =
+            v1::Enlist { gtrid, resource, dependent, marker, script, ends_session: script, ..v1::Enlist::default() };
         let answer = session.send_request(Ask::Enlist(ask)).await?;
         let wire = expect_response!(session, answer, Enlisted, "enlist")?;
         Enlisted::try_from(wire).map_err(|malformed| session.unreadable(malformed))

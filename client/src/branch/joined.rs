@@ -9,11 +9,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use async_trait::async_trait;
 use handfast_db::limits::DATABASE_COMMIT_WITHIN;
-use handfast_db::{BranchFailure, CutOff, Decision, Finished, LastResource, RollbackCause, with_causes};
+use handfast_db::{BranchFailure, Decision, Finished, LastResource, RollbackCause, with_causes};
 use handfast_protocol::{Blame, Resource};
 use handfast_wire::v1;
 use handfast_wire::v1::database_error::Step;
 use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use crate::branch::script::ScriptErrors;
@@ -47,14 +48,6 @@ pub(crate) trait OpenTransaction: Any + Send {
     fn has_ended(&self) -> bool {
         false
     }
-
-    /// See [`DatabaseBranch::cut_off`](handfast_db::DatabaseBranch::cut_off).
-    fn cut_off(&self) -> Option<CutOff> {
-        None
-    }
-
-    /// Ends a statement whose future was dropped, behind which a rollback would wait.
-    async fn interrupt(&mut self) {}
 
     async fn commit(self: Box<Self>) -> HandlerResult;
 
@@ -99,20 +92,19 @@ impl JoinedBranch {
         let open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
         open.as_ref().filter(|open| open.has_ended())?;
         let reason = "a cancelled `begin` of a nested transaction has ended the database's transaction, so later \
-                      statements have committed";
+                      statements may have committed";
         let (blame, reason) = (Blame::Reject { error: reason.to_owned() }, reason.to_owned());
         Some(BranchFailure { blame, ..BranchFailure::blameless(RollbackCause::RowsMayBeStored { reason }) })
     }
 
-    /// Runs one of Handfast's own statements.
-    pub async fn execute(&mut self, sql: &str) -> HandlerResult {
-        timeout(DATABASE_COMMIT_WITHIN, self.open().execute(sql)).await?
+    /// Runs some of Handfast's own statements.
+    pub async fn execute_all(&mut self, statements: &[String], is_end: bool) -> HandlerResult {
+        timeout(DATABASE_COMMIT_WITHIN, self.open().execute_all(statements, is_end)).await?
     }
 
     /// Runs a list of the script. The error is its text.
     async fn run(&mut self, step: Step, statements: &[String], is_end: bool) -> Result<(), String> {
-        let done = async { timeout(DATABASE_COMMIT_WITHIN, self.open().execute_all(statements, is_end)).await? }.await;
-        done.map_err(|error| {
+        self.execute_all(statements, is_end).await.map_err(|error| {
             self.scripted.errors.note(&self.scripted.resource, step, &*error);
             with_causes(&*error)
         })
@@ -121,9 +113,7 @@ impl JoinedBranch {
     /// Lifts the guards of a branch that the transaction follows, and lets the library commit.
     pub async fn commit_followed(mut self) -> HandlerResult {
         let script = Arc::clone(&self.scripted.script);
-        if let Err(error) =
-            async { timeout(DATABASE_COMMIT_WITHIN, self.open().execute_all(&script.commit, false)).await? }.await
-        {
+        if let Err(error) = self.execute_all(&script.commit, false).await {
             self.roll_back().await;
             return Err(error);
         }
@@ -132,9 +122,27 @@ impl JoinedBranch {
     }
 
     pub async fn roll_back(mut self) {
-        if let Some(open) = self.slot().take() {
-            roll_back(open, self.scripted.clone()).await;
+        if let Some(rolling_back) = self.start_rollback() {
+            timeout(DATABASE_COMMIT_WITHIN, rolling_back).await.ok();
         }
+    }
+
+    /// The rollback waits behind a statement whose future was dropped, until that ends or reaches its limit (P243).
+    fn start_rollback(&mut self) -> Option<JoinHandle<()>> {
+        let (mut open, Scripted { resource, script, errors, .. }) = (self.slot().take()?, self.scripted.clone());
+        Some(self.runtime.spawn(async move {
+            for sql in &script.undo {
+                if let Err(error) = open.execute(sql).await {
+                    errors.note(&resource, Step::RollBack, &*error);
+                }
+            }
+            if open.execute_all(&script.roll_back, true).await.is_err() {
+                for sql in &script.abort {
+                    open.execute(sql).await.ok();
+                }
+            }
+            open.roll_back().await;
+        }))
     }
 
     /// Gives the connection back after the script has ended its transaction. Nobody waits for that.
@@ -162,29 +170,9 @@ impl JoinedBranch {
     }
 }
 
-async fn roll_back(mut open: Box<dyn OpenTransaction>, Scripted { resource, script, errors, .. }: Scripted) {
-    let rolling_back = async {
-        open.interrupt().await;
-        for sql in &script.undo {
-            if let Err(error) = open.execute(sql).await {
-                errors.note(&resource, Step::RollBack, &*error);
-            }
-        }
-        if open.execute_all(&script.roll_back, true).await.is_err() {
-            for sql in &script.abort {
-                open.execute(sql).await.ok();
-            }
-        }
-        open.roll_back().await;
-    };
-    timeout(DATABASE_COMMIT_WITHIN, rolling_back).await.ok();
-}
-
 impl Drop for JoinedBranch {
     fn drop(&mut self) {
-        if let Some(open) = self.slot().take() {
-            self.runtime.spawn(roll_back(open, self.scripted.clone()));
-        }
+        self.start_rollback();
     }
 }
 

@@ -8,6 +8,7 @@ use handfast_wire::v1;
 use tokio::time::timeout;
 
 use super::Ending;
+use crate::branch::roll_back_databases;
 use crate::limits::DATABASE_CONNECT_WITHIN;
 use crate::pool::Pool;
 
@@ -21,13 +22,15 @@ impl Ending {
         failure.with_blame(is_to_blame)
     }
 
-    /// Overrides the application's blame if the database was at fault.
-    pub(super) async fn fair(&self, blame: Blame) -> Blame {
-        let refused = self.failure.as_ref().and_then(BranchFailure::pending_refusal);
-        match (refused, blame) {
-            (_, Blame::Message { .. }) if self.failure.as_ref().is_some_and(BranchFailure::has_waited) => Blame::None,
-            (Some(refused), Blame::Message { .. }) if !is_healthy(&self.pool, &refused.by).await => Blame::None,
-            (_, blame) => blame,
+    /// Whether the database was at fault, although the application blames the messages, or is not the registered one.
+    pub(super) async fn is_excused(&mut self, is_attempt: bool) -> bool {
+        roll_back_databases(&mut self.branches).await;
+        self.settle_request().await;
+        let failure = self.failure.as_ref().filter(|_| is_attempt);
+        match failure.and_then(BranchFailure::pending_refusal) {
+            _ if failure.is_some_and(BranchFailure::has_waited) => true,
+            Some(refused) if !is_healthy(&self.pool, &refused.by).await => true,
+            _ => self.elsewhere().await.is_some(),
         }
     }
 }

@@ -2,12 +2,11 @@
 
 use handfast_db::{BranchFailure, RollbackCause};
 use handfast_wire::v1;
-use tokio::time::timeout;
 
 use super::Ending;
 use super::request::last_sends;
 use super::role::Role;
-use crate::error::{Cause, RequestError};
+use crate::error::RequestError;
 use crate::limits::COMMIT_ANSWERED_WITHIN;
 use crate::send::SendError;
 use crate::session::{Ask, expect_response};
@@ -60,9 +59,8 @@ impl Ending {
     }
 
     async fn ask_to_finish(&self, ask: v1::FinishDependent) -> Result<(), RequestError> {
-        let late = |_| RequestError::Lost { server: self.session.server().clone(), cause: Cause::TimedOut };
-        let answer = timeout(COMMIT_ANSWERED_WITHIN, self.session.send_request(Ask::FinishDependent(ask))).await;
-        expect_response!(self.session, answer.map_err(late)??, Done, "finish").map(drop)
+        let answer = self.session.send_within(Ask::FinishDependent(ask), COMMIT_ANSWERED_WITHIN).await?;
+        expect_response!(self.session, answer, Done, "finish").map(drop)
     }
 }
 

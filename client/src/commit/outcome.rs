@@ -155,6 +155,14 @@ impl InDoubt {
         }
     }
 
+    /// Takes the server's response for the outcome, or asks on if that is undecided.
+    pub(crate) async fn settle(self, outcome: &v1::TransactionOutcome, deadline: Instant) -> CommitOutcome {
+        match known(outcome) {
+            KnownOutcome::Undecided { .. } => self.ask_until(deadline).await,
+            known => self.conclude(known),
+        }
+    }
+
     /// Used by triggers.
     #[doc(hidden)]
     pub fn conclude(&self, known: KnownOutcome) -> CommitOutcome {

@@ -2,10 +2,10 @@
 
 use handfast_db::RollbackCause;
 use handfast_protocol::marker::COPY_ERROR;
-use handfast_protocol::{Blame, GlobalId, Resource, ResourceKind, ResourceName};
+use handfast_protocol::{Blame, GlobalId, ResourceKind, ResourceName};
 use handfast_wire::v1;
 use handfast_wire::v1::transaction_outcome::Kind;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use crate::branch::roll_back_databases;
 use crate::commit::Ending;
@@ -21,13 +21,8 @@ const SKIPPED_PREPARE: &str = "its work has ended without a valid prepare, and i
 #[derive(Debug)]
 pub(crate) struct Within {
     pub resource: ResourceName,
-    pub kind: Option<ResourceKind>,
-    /// The statement that shows whether the program's connection works.
-    pub probe: String,
-    pub script: Box<v1::Script>,
-    pub outage_errors: Vec<String>,
-    /// The database, if only the closing SQL can find its marker absent.
-    pub needs_closing: Option<Box<Resource>>,
+    /// It is empty if the enlist has failed.
+    pub enlisted: Box<v1::Enlisted>,
     /// Whether the prepare has failed, and the server could not tell whether the marker is absent.
     pub may_be_absent: bool,
     /// Whether the opening SQL has run.
@@ -41,6 +36,10 @@ pub(crate) struct Within {
 }
 
 impl Within {
+    pub fn kind(&self) -> Option<ResourceKind> {
+        self.enlisted.resource.as_ref()?.kind.parse().ok()
+    }
+
     pub fn is_prepared(&self) -> bool {
         matches!(self.prepared, Some(Ok(_)))
     }
@@ -73,10 +72,9 @@ impl Within {
             return;
         }
         let ask = Ask::CheckMarker(v1::CheckMarker { gtrid: id.to_string(), probes: false });
-        let may_be_absent = match timeout(COMMIT_ANSWERED_WITHIN, session.send_request(ask)).await {
-            Ok(Ok(Answer::MarkerOpen(open))) => !open.sql.is_empty(),
-            Ok(Err(error)) => error.code() == Some(RefusalCode::MarkerAbsent),
-            Ok(Ok(_)) | Err(_) => false,
+        let may_be_absent = match session.send_within(ask, COMMIT_ANSWERED_WITHIN).await {
+            Ok(answer) => matches!(answer, Answer::MarkerOpen(open) if !open.sql.is_empty()),
+            Err(error) => error.code() == Some(RefusalCode::MarkerAbsent),
         };
         if may_be_absent {
             self.blame = Some(Blame::Reject { error: SKIPPED_PREPARE.to_owned() }.into());
@@ -109,8 +107,7 @@ impl Ending {
                 KnownOutcome::Undecided { state } if outcome.database_open => {
                     CommitOutcome::Unknown(self.in_doubt().waiting_for(state))
                 }
-                KnownOutcome::Undecided { .. } => self.in_doubt().ask_until(deadline).await,
-                known => self.in_doubt().conclude(known),
+                _ => self.in_doubt().settle(&outcome, deadline).await,
             },
             _ => self.in_doubt().ask_until(deadline).await,
         }

@@ -1,99 +1,86 @@
-//! What the databases of sqlx have in common: a transaction that its timeout can end, and typed errors.
+//! Joins a pool of sqlx, and reads its errors.
 
 use std::any::Any;
 use std::error::Error;
 use std::sync::Arc;
-use std::time::Instant;
 
 use async_trait::async_trait;
 use futures_util::future::{BoxFuture, FutureExt};
-use handfast_db::limits::DATABASE_CONNECT_WITHIN;
-use handfast_db::{CutOff, with_causes};
 use handfast_wire::v1;
 use handfast_wire::v1::database_error::Condition;
 use sqlx::error::DatabaseError;
-use sqlx::{AssertSqlSafe, ConnectOptions, Connection, Database, Executor, Pool, SqlSafeStr, raw_sql};
+use sqlx::pool::PoolConnection;
+use sqlx::{AssertSqlSafe, Connection, Database, Executor, Pool, SqlSafeStr, raw_sql};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
-use tokio::time::timeout;
 
-use super::JoinRequest;
+use super::{JoinRequest, Joinable, JoinableIsolated};
 use crate::EnlistError;
 use crate::branch::joined::{JoinedBranch, OpenTransaction, Scripted};
 use crate::error::{HandlerError, HandlerResult};
-use crate::limits::ROLLBACK_AWAITED_FOR;
-
-/// How a second connection ends a session. sqlx cannot close the socket of a connection that the application holds.
-pub(super) struct Sessions<DB: Database> {
-    /// A query for the session's name.
-    pub identify: &'static str,
-    pub read: fn(&DB::Row) -> sqlx::Result<String>,
-    /// Gets the session's name, and the time at which that was read.
-    pub kill: for<'c> fn(&'c mut DB::Connection, String, Instant) -> BoxFuture<'c, sqlx::Result<()>>,
-}
 
 /// A transaction of sqlx. The application's own `begin` on its connection therefore makes a savepoint.
 struct Open<DB: Database> {
     db: sqlx::Transaction<'static, DB>,
-    options: Arc<<DB::Connection as Connection>::Options>,
-    session: Option<(&'static Sessions<DB>, String, Instant)>,
+    /// SQLite refuses each commit for as long as this exists.
+    guard: Option<Arc<()>>,
     /// The database refuses the library's `ROLLBACK`.
     is_xa: bool,
 }
 
-pub(super) async fn join<DB: Database>(
-    pool: &Pool<DB>,
-    JoinRequest { tx, name, isolation }: JoinRequest<'_>,
-    names: (&'static str, &'static str),
-    sessions: Option<&'static Sessions<DB>>,
-) -> Result<(), EnlistError>
+impl<DB: Database> JoinableIsolated for Pool<DB> where for<'c> &'c mut DB::Connection: Executor<'c, Database = DB> {}
+
+impl<DB: Database> Joinable for Pool<DB>
 where
     for<'c> &'c mut DB::Connection: Executor<'c, Database = DB>,
 {
-    let (pool, runtime) = (pool.clone(), tx.runtime().clone());
-    // A cancelled `begin` of sqlx can return its connection with the transaction open, so it gets a task of its own.
-    let begin = move |scripted| {
-        let (mut give, take) = oneshot::channel();
-        runtime.clone().spawn(async move {
-            let acquired = tokio::select! {
-                acquired = pool.acquire() => acquired,
-                () = give.closed() => return,
-            };
-            let opened = async { open(acquired?, pool.connect_options(), scripted, sessions, runtime).await };
-            give.send(opened.await).ok();
-        });
-        async move { take.await? }
-    };
-    tx.join_pool(name, names, isolation, begin).await
+    type Connection = DB::Connection;
+
+    fn join<'a>(&'a self, request: JoinRequest<'a>) -> BoxFuture<'a, Result<(), EnlistError>> {
+        let JoinRequest { tx, name, isolation } = request;
+        let (pool, runtime) = (self.clone(), tx.runtime().clone());
+        // A cancelled `begin` of sqlx can return its connection with the transaction open, so it gets a task of its own.
+        let begin = move |scripted| {
+            let (mut give, take) = oneshot::channel();
+            runtime.clone().spawn(async move {
+                let acquired = tokio::select! {
+                    acquired = pool.acquire() => acquired,
+                    () = give.closed() => return,
+                };
+                give.send(async { open(acquired?, scripted, runtime).await }.await).ok();
+            });
+            async move { take.await? }
+        };
+        let database = DB::URL_SCHEMES.first().copied().unwrap_or("an unknown database");
+        Box::pin(tx.join_pool(name, database, isolation, begin))
+    }
 }
 
 async fn open<DB: Database>(
-    mut connection: sqlx::pool::PoolConnection<DB>,
-    options: Arc<<DB::Connection as Connection>::Options>,
+    mut connection: PoolConnection<DB>,
     scripted: Scripted,
-    sessions: Option<&'static Sessions<DB>>,
     runtime: Handle,
 ) -> Result<JoinedBranch, HandlerError>
 where
     for<'c> &'c mut DB::Connection: Executor<'c, Database = DB>,
 {
-    let script = Arc::clone(&scripted.script);
+    let (script, guard) = (Arc::clone(&scripted.script), Arc::new(()));
     for sql in &script.settings {
         run::<DB>(&mut connection, sql).await.ok();
     }
-    let db = sqlx::Transaction::begin(connection, Some(AssertSqlSafe(script.begin.join("; ")).into_sql_str())).await?;
-    let mut branch = JoinedBranch::new(Open { db, options, session: None, is_xa: script.xa }, scripted, runtime);
-    let open: &mut Open<DB> = (branch.open() as &mut dyn Any).downcast_mut().expect("it was made above");
-    let identify = sessions.map(|sessions| sessions.identify.to_owned());
-    let sql = script.open.iter().chain(&script.mark).cloned().chain(identify).collect::<Vec<_>>().join("; ");
-    let rows = (&mut *open.db).fetch_all(raw_sql(AssertSqlSafe(sql))).await?;
-    if let Some((sessions, row)) = sessions.zip(rows.last()) {
-        open.session = Some((sessions, (sessions.read)(row)?, Instant::now()));
+    #[cfg(feature = "sqlx-sqlite")]
+    if let Some(db) = (&mut *connection as &mut (dyn Any + Send)).downcast_mut::<sqlx::SqliteConnection>() {
+        // Unlike the script's guard, it needs no foreign keys, and also refuses the statements that follow a rollback.
+        let guard = Arc::downgrade(&guard);
+        db.lock_handle().await?.set_commit_hook(move || guard.strong_count() == 0);
     }
+    let db = sqlx::Transaction::begin(connection, Some(AssertSqlSafe(script.begin.join("; ")).into_sql_str())).await?;
+    let mut branch = JoinedBranch::new(Open { db, guard: Some(guard), is_xa: script.xa }, scripted, runtime);
+    branch.open().execute_all(&[script.open.as_slice(), &script.mark].concat(), false).await?;
     Ok(branch)
 }
 
-pub(super) fn run<'c, DB: Database>(db: &'c mut DB::Connection, sql: &str) -> BoxFuture<'c, sqlx::Result<()>>
+fn run<'c, DB: Database>(db: &'c mut DB::Connection, sql: &str) -> BoxFuture<'c, sqlx::Result<()>>
 where
     &'c mut DB::Connection: Executor<'c, Database = DB>,
 {
@@ -115,36 +102,13 @@ where
 
     /// sqlx keeps its own record of the transaction, so it gets an empty one to roll back.
     async fn execute_all(&mut self, statements: &[String], is_end: bool) -> HandlerResult {
+        self.guard.take_if(|_| is_end);
         self.execute(&(statements.join("; ") + if is_end { "; BEGIN" } else { "" })).await
     }
 
     /// If the future of a nested `begin` is dropped, sqlx also rolls back the level above it. XA refuses that.
     fn has_ended(&self) -> bool {
         !self.is_xa && !self.db.is_in_transaction()
-    }
-
-    /// It takes no connection of the pool, which may have none left.
-    fn cut_off(&self) -> Option<CutOff> {
-        let ((sessions, session, seen), options) = (self.session.clone()?, Arc::clone(&self.options));
-        Some(Box::pin(async move {
-            let terminating = async {
-                let mut second = options.connect().await?;
-                (sessions.kill)(&mut second, session, seen).await?;
-                second.close().await
-            };
-            let ended = timeout(DATABASE_CONNECT_WITHIN, Box::pin(terminating)).await;
-            if let Err(error) = ended.unwrap_or_else(|elapsed| Err(sqlx::Error::Io(elapsed.into()))) {
-                tracing::warn!(error = with_causes(&error), "cannot end the database session of a transaction");
-            }
-        }))
-    }
-
-    async fn interrupt(&mut self) {
-        if timeout(ROLLBACK_AWAITED_FOR, self.db.ping()).await.is_err()
-            && let Some(cut_off) = self.cut_off()
-        {
-            cut_off.await;
-        }
     }
 
     async fn commit(self: Box<Self>) -> HandlerResult {

@@ -6,14 +6,13 @@ use std::panic::Location;
 use std::time::Duration;
 
 use futures_util::TryFutureExt;
-use handfast_db::{RollbackCause, code_only, with_causes};
+use handfast_db::{BranchFailure, code_only, with_causes};
 use handfast_protocol::Blame;
 use handfast_protocol::limits::ERROR_TEXT_BYTES_MAX;
 use handfast_wire::v1::database_error::Condition;
 use handfast_wire::{rollback_headers, v1};
 
 use super::Transaction;
-use super::local_blame::blame_of_error;
 use crate::branch::Branch;
 use crate::branch::enlist::EnlistError;
 use crate::branch::queue_work::QueueWork;
@@ -37,15 +36,8 @@ impl Transaction {
     /// Like [`Self::abandon`]. Returns whether the messages wait for a missing queue or resource. Used by the HTTP API.
     #[doc(hidden)]
     pub async fn abandon_or_delay(self, error: &str) -> Result<bool, RequestError> {
-        if self.failure().is_some() {
-            let blame = self.blame();
-            return self.rollback(blame).await.map(|_| false);
-        }
-        if self.is_explained() {
-            return self.rollback_for_outage(error).await.map(|()| false);
-        }
-        let blame = v1::Blame { causes: self.missing_queue(), ..v1::Blame::unknown(error.to_owned()) };
-        self.end_with(blame).await.map(|applied| applied.is_delayed)
+        let blame = v1::Blame { causes: self.missing_queue(), ..self.own_blame(error.to_owned(), None) };
+        self.rollback_with_causes(blame).await.map(|applied| applied.is_delayed)
     }
 
     /// The cause to report after a missing queue. The coordinator does not know those of other queue managers (P227).
@@ -76,23 +68,30 @@ impl Transaction {
         error: &(dyn Error + 'static),
         caller: Option<&'static Location<'static>>,
     ) -> impl Future<Output = Result<AppliedBlame, RequestError>> + use<> {
-        let (text, failure) = (located(&with_causes(error), caller), self.failure());
-        let fallback = match (blame_of_error(self.outage_errors(), error), &failure) {
-            (Some(Blame::Message { error }), _) => Blame::Message { error: located(&error, caller) }.into(),
-            (None, _) if is_misuse_of_join(error) => v1::Blame::unknown(text),
-            (None, Some(failure)) => reported(&failure.blame, self.counts_attempts.then_some(failure)),
-            (None, None) if !self.is_explained() => v1::Blame::unknown(text),
-            _ => v1::Blame::outage(if self.hides_errors { code_only(&text) } else { text }),
-        };
+        let text = located(&with_causes(error), caller);
+        let fallback = if is_misuse_of_join(error) { v1::Blame::unknown(text) } else { self.own_blame(text, caller) };
         let causes = [self.causes_of(error), self.missing_queue()].concat();
         self.rollback_with_causes(v1::Blame { causes, ..fallback })
+    }
+
+    /// The blame for an error of the application, by what the client has seen itself.
+    fn own_blame(&self, error: String, caller: Option<&Location<'_>>) -> v1::Blame {
+        match &self.failure() {
+            Some(BranchFailure { blame: Blame::Message { error }, .. }) => {
+                Blame::Message { error: located(error, caller) }.into()
+            }
+            Some(failure) => reported(&failure.blame, self.counts_attempts.then_some(failure)),
+            None if self.is_explained() => v1::Blame::outage(self.shown(&error)),
+            None => v1::Blame::unknown(error),
+        }
     }
 
     /// Lets the server decide the blame from its causes, and returns the result. Used by the HTTP API.
     #[doc(hidden)]
     pub async fn rollback_with_causes(self, blame: v1::Blame) -> Result<AppliedBlame, RequestError> {
         let (ending, in_doubt) = self.end();
-        in_doubt.runtime().spawn(ending.roll_back_with_causes(blame)).await.unwrap_or(Ok(AppliedBlame::default()))
+        // Without a result, the runtime is shutting down.
+        in_doubt.runtime().spawn(ending.abandon(blame)).await.unwrap_or(Ok(AppliedBlame::default()))
     }
 
     /// Rolls back because something that the work needs seems unavailable, or after a conflict with other work.
@@ -101,23 +100,28 @@ impl Transaction {
     /// lets later ones pass where order allows, and counts as abandoned if these succeed. The client reports an outage
     /// by itself after such an error of a database that it has joined.
     pub async fn rollback_for_outage(self, error: &str) -> Result<(), RequestError> {
-        let error = if self.hides_errors { code_only(error) } else { error.to_owned() };
-        self.end_with(v1::Blame::outage(error)).await.map(drop)
+        let blame = v1::Blame::outage(self.shown(error));
+        self.rollback_with_causes(blame).await.map(drop)
+    }
+
+    /// Rolls back after a conflict with other work (P191). Used by triggers.
+    #[doc(hidden)]
+    pub async fn rollback_for_conflict(self, error: &str) -> Result<(), RequestError> {
+        let blame =
+            v1::Blame { causes: rollback_headers::only(Condition::Conflict), ..v1::Blame::outage(self.shown(error)) };
+        self.rollback_with_causes(blame).await.map(drop)
+    }
+
+    /// A database's error, as far as the server may see it (S24).
+    pub(super) fn shown(&self, error: &str) -> String {
+        if self.hides_errors { code_only(error) } else { error.to_owned() }
     }
 
     /// Rolls back, and has the received messages delivered again after `delay`, or after 365 days if that is longer.
     ///
     /// No failure is counted or reported. In a queue with order keys or strict order, the messages keep their position.
     pub async fn retry_after(self, delay: Duration) -> Result<(), RequestError> {
-        self.end_with(v1::Blame::postponed(delay)).await.map(drop)
-    }
-
-    async fn end_with(self, blame: v1::Blame) -> Result<AppliedBlame, RequestError> {
-        let stored = self.failure().filter(|failure| matches!(failure.cause, RollbackCause::RowsMayBeStored { .. }));
-        let blame = stored.map_or(blame, |failure| failure.blame.into());
-        let (ending, in_doubt) = self.end();
-        // Without a result, the runtime is shutting down.
-        in_doubt.runtime().spawn(ending.abandon(blame)).await.unwrap_or(Ok(AppliedBlame::default()))
+        self.rollback_with_causes(v1::Blame::postponed(delay)).await.map(drop)
     }
 
     pub(super) fn queue_work(&self) -> impl Iterator<Item = &QueueWork> {

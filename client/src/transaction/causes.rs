@@ -17,7 +17,7 @@ impl Transaction {
     pub(super) fn causes_of(&self, error: &(dyn Error + 'static)) -> Vec<DatabaseError> {
         let joined =
             self.branches.iter().filter(|(_, branch)| matches!(branch, Branch::Database(_) | Branch::Joined(_)));
-        let within = self.within.iter().map(|within| (&within.resource, within.kind));
+        let within = self.within.iter().map(|within| (&within.resource, within.kind()));
         let databases = Vec::from_iter(within.chain(joined.map(|(name, branch)| (name, Some(branch.kind())))));
         // The error of a failed join is not that of a database outside the transaction.
         if databases.is_empty() && self.failure().is_some() {
@@ -67,7 +67,7 @@ pub(crate) fn causes(error: &(dyn Error + 'static)) -> impl Iterator<Item = Data
         typed.or_else(|| {
             // anyhow shows the `Debug` form of its error only in the alternate format.
             let (debug, message) = (format!("{error:#?}"), error.to_string());
-            of_diesel(&debug, &message).or_else(|| of_sqlx(&debug, message))
+            of_diesel(&debug, &message).or_else(|| of_debug(&debug, message))
         })
     })
 }
@@ -163,20 +163,24 @@ fn of_diesel(debug: &str, message: &str) -> Option<DatabaseError> {
     Some(of_postgres(sqlstate, None, message.to_owned()))
 }
 
-/// Without a feature for sqlx, only an error's `Debug` form shows its type and its fields. Each field is searched from
+/// Without the feature for its driver, only an error's `Debug` form shows its type and its fields. Each field is searched from
 /// the end at which no quoted text precedes it.
-fn of_sqlx(debug: &str, message: String) -> Option<DatabaseError> {
+fn of_debug(debug: &str, message: String) -> Option<DatabaseError> {
     fn word(text: &str) -> Option<&str> {
         text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').find(|word| !matches!(*word, "" | "Some"))
     }
     let first = |label| word(debug.split_once(label)?.1);
+    let routine = debug.rsplit_once("routine: ").and_then(|(_, rest)| word(rest)).filter(|name| *name != "None");
     match word(debug)? {
-        "PgDatabaseError" => {
-            let routine = debug.rsplit_once("routine: ").and_then(|(_, rest)| word(rest));
-            Some(of_postgres(first("code: ")?, routine.filter(|name| *name != "None"), message))
-        }
+        "PgDatabaseError" => Some(of_postgres(first("code: ")?, routine, message)),
+        "DbError" => Some(of_postgres(first("code: SqlState(")?.strip_prefix('E')?, routine, message)),
+        "ServerError" => Some(numbered("mysql", &first("code: ")?, message)),
         "MySqlDatabaseError" => Some(numbered("mysql", &first("number: ")?, message)),
         "SqliteError" => Some(numbered("sqlite", &first("code: ")?, message)),
+        // The crate odbc-api shows its diagnostic record.
+        _ if let Some((sqlstate, number)) = first("State: ").zip(first("Native error: ")) => {
+            Some(DatabaseError { sqlstate: sqlstate.to_owned(), ..numbered("", &number, message) })
+        }
         _ if message.starts_with("error occurred while encoding a value") => Some(without_code(Condition::BadValue)),
         _ => ["error communicating with database", "pool timed out while waiting"]
             .iter()
@@ -190,12 +194,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn p170_only_the_errors_of_sqlx_are_read_from_their_debug_form() {
-        let read = |debug| of_sqlx(debug, String::new());
+    fn p170_only_the_errors_of_drivers_are_read_from_their_debug_form() {
+        let read = |debug| of_debug(debug, String::new());
         let postgres = r#"PgDatabaseError { code: "22P02", message: "code: 1, routine: a", routine: Some("enum_in") }"#;
         assert_eq!(read(postgres), Some(of_postgres("22P02", Some("enum_in"), String::new())));
         let mysql = r#"MySqlDatabaseError { code: Some("23000"), number: 1062, message: "number: 1146" }"#;
         assert_eq!(read(mysql), Some(numbered("mysql", &1062, String::new())));
+        assert_eq!(read("DbError { code: SqlState(\n E42P01), routine: None }").unwrap().sqlstate, "42P01");
+        assert_eq!(read("Diagnostics { record: State: 42S02, Native error: 208, Message: a }").unwrap().number, "208");
         assert_eq!(read("Os { code: 111, kind: ConnectionRefused }"), None);
     }
 }

@@ -9,8 +9,6 @@ use handfast_wire::v1;
 use handfast_wire::v1::blame::Kind;
 
 use super::Transaction;
-use super::causes::causes;
-use super::local_blame::blame_of_error;
 use crate::branch::Branch;
 use crate::commit::request::LastSends;
 use crate::commit::within::Within;
@@ -49,7 +47,7 @@ impl Transaction {
             let Some(sql) = limit_lock_waits_sql(branch.kind()) else { continue };
             match branch {
                 Branch::Database(branch) => branch.change(sql).await.map(drop).map_err(|stopped| stopped.error)?,
-                Branch::Joined(branch) => branch.execute(sql).await?,
+                Branch::Joined(branch) => branch.execute_all(&[sql.to_owned()], false).await?,
                 Branch::Queues(_) | Branch::Participant => continue,
             }
             is_limited = true;
@@ -59,10 +57,13 @@ impl Transaction {
 
     /// Whether a call's error is an outage or a conflict that may have ended the transaction of [`Self::within`], as a
     /// deadlock does at MariaDB. PostgreSQL keeps a failed transaction open.
-    pub(crate) fn explains_absent_marker(&self, error: &(dyn Error + 'static)) -> bool {
-        self.within.as_ref().is_some_and(|within| within.kind != Some(ResourceKind::PostgresMarker))
-            && (blame_of_error(self.outage_errors(), error) == Some(Blame::None)
-                || causes(error).any(|cause| cause.sqlstate == "40001"))
+    pub(crate) async fn explains_absent_marker(&self, error: &(dyn Error + Send + Sync + 'static)) -> bool {
+        if self.within.as_ref().is_none_or(|within| within.kind() == Some(ResourceKind::PostgresMarker)) {
+            return false;
+        }
+        let blame = v1::Blame { causes: self.causes_of(error), ..v1::Blame::unknown(String::new()) };
+        let verdict = self.own.session.classify(blame).await;
+        verdict.and_then(|verdict| verdict.blame).is_some_and(|blame| blame.kind() == Kind::Outage)
     }
 
     /// Counts nothing, but rejects all messages if rows may be stored. Returns the blame that applies.

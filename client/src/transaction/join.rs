@@ -4,9 +4,17 @@
 use std::any::Any;
 use std::sync::Arc;
 
+#[cfg(any(feature = "mysql", feature = "postgres", feature = "sqlite"))]
+use handfast_db::Lent;
 use handfast_db::{DatabaseBranch, Joining};
+#[cfg(feature = "mysql")]
+use handfast_db_mysql::{LentConn, MysqlBranch};
+#[cfg(feature = "postgres")]
+use handfast_db_postgres::{LentClient, PostgresBranch};
+#[cfg(feature = "sqlite")]
+use handfast_db_sqlite::{LentConnection, SqliteBranch};
 use handfast_drivers::databases::{self, NoDriver};
-use handfast_protocol::{Resource, ResourceKind, ResourceName};
+use handfast_protocol::{PreparedName, Resource, ResourceKind, ResourceName};
 use handfast_wire::v1;
 use tokio::time::Instant;
 
@@ -19,13 +27,123 @@ use crate::limits::BRANCHES_MAX;
 pub(super) const JOINING: &str = "joining a resource";
 
 impl Transaction {
-    /// The branch at the database `name`, as the type that has the functions of this kind of database.
-    #[cfg_attr(not(any(feature = "mysql", feature = "postgres", feature = "sqlite")), expect(dead_code))]
-    pub(super) async fn branch_of<B: DatabaseBranch>(
+    /// Returns the branch at a registered PostgreSQL database, enlisting the database on first use.
+    #[cfg(feature = "postgres")]
+    pub async fn postgres(&mut self, name: &str) -> Result<&mut PostgresBranch, EnlistError> {
+        self.branch_of(name, "postgres").await
+    }
+
+    /// Like [`Self::postgres`], for SQLite. Waits while another transaction in this process is writing to the database.
+    #[cfg(feature = "sqlite")]
+    pub async fn sqlite(&mut self, name: &str) -> Result<&mut SqliteBranch, EnlistError> {
+        self.branch_of(name, "sqlite").await
+    }
+
+    /// Like [`Self::postgres`], for MariaDB or MySQL.
+    #[cfg(feature = "mysql")]
+    pub async fn mysql(&mut self, name: &str) -> Result<&mut MysqlBranch, EnlistError> {
+        self.branch_of(name, "mysql").await
+    }
+
+    /// Like [`Self::postgres`], for any database type, with named statement parameters. Used by triggers.
+    #[doc(hidden)]
+    pub async fn database(&mut self, name: &str) -> Result<&mut dyn DatabaseBranch, EnlistError> {
+        let name = resource_name(&self.own.session, name)?;
+        self.join_database(&name, None, None).await?;
+        self.database_begun(&name).await?;
+        match self.branches.get_mut(&name) {
+            Some(Branch::Database(branch)) => Ok(branch.as_mut()),
+            Some(other) => Err(other_kind(name, other.kind(), "database")),
+            None => unreachable!("it joined just above"),
+        }
+    }
+
+    /// Returns the branch at another queue manager, enlisting it on first use. The queue manager must be registered as
+    /// a service with this transaction's coordinator.
+    pub async fn queues(&mut self, name: &str) -> Result<&mut QueuesBranch, EnlistError> {
+        let name = resource_name(&self.own.session, name)?;
+        if !self.branches.contains_key(&name) {
+            self.join_queues(&name).await?;
+        }
+        match self.branches.get_mut(&name) {
+            Some(Branch::Queues(branch)) => Ok(branch),
+            Some(other) => Err(other_kind(name, other.kind(), "queues")),
+            None => unreachable!("it joined just above"),
+        }
+    }
+
+    /// Enlists the service that is registered as the participant `name`, and returns the name of its branch.
+    ///
+    /// Pass that name in your own requests to the service. The coordinator prepares the branch at the commit, and then
+    /// commits it or rolls it back. Roll back if a request to the service fails, because its effect is unknown.
+    pub async fn enlist(&mut self, name: &str) -> Result<String, EnlistError> {
+        let name = resource_name(&self.own.session, name)?;
+        if !self.branches.contains_key(&name) {
+            self.join_participant(&name).await?;
+        }
+        match self.branches[&name].kind() {
+            ResourceKind::Participant => Ok(PreparedName { id: self.id, resource: name }.to_string()),
+            kind => Err(other_kind(name, kind, "enlist")),
+        }
+    }
+
+    /// Enlists the registered database `name` using your own connection; then access it with [`Self::postgres`].
+    ///
+    /// The connection must pass the same checks as a pooled connection and must not be in a transaction. The returned
+    /// [`Lent`] gives the connection back when the transaction ends.
+    #[cfg(feature = "postgres")]
+    pub async fn enlist_postgres(
         &mut self,
         name: &str,
-        asked: &'static str,
-    ) -> Result<&mut B, EnlistError> {
+        client: tokio_postgres::Client,
+    ) -> Result<Lent<tokio_postgres::Client>, EnlistError> {
+        let name = resource_name(&self.own.session, name)?;
+        if self.branches.contains_key(&name) {
+            return Err(EnlistError::Joined { resource: name });
+        }
+        let (give, lent) = Lent::new();
+        self.join_database(&name, Some("postgres"), Some(Box::new(LentClient(client, give)))).await?;
+        Ok(lent)
+    }
+
+    /// Like [`Self::enlist_postgres`], for SQLite. Sets the connection's busy timeout and `synchronous` pragma. The
+    /// connection must have no attached databases.
+    #[cfg(feature = "sqlite")]
+    pub async fn enlist_sqlite(
+        &mut self,
+        name: &str,
+        connection: rusqlite::Connection,
+    ) -> Result<Lent<rusqlite::Connection>, EnlistError> {
+        let name = resource_name(&self.own.session, name)?;
+        if self.branches.contains_key(&name) {
+            return Err(EnlistError::Joined { resource: name });
+        }
+        let (give, lent) = Lent::new();
+        self.join_database(&name, Some("sqlite"), Some(Box::new(LentConnection(connection, give)))).await?;
+        self.database_begun(&name).await?;
+        Ok(lent)
+    }
+
+    /// Like [`Self::enlist_postgres`], for MariaDB or MySQL. Session settings that Handfast changes are restored
+    /// afterwards.
+    #[cfg(feature = "mysql")]
+    pub async fn enlist_mysql(
+        &mut self,
+        name: &str,
+        conn: mysql_async::Conn,
+    ) -> Result<Lent<mysql_async::Conn>, EnlistError> {
+        let name = resource_name(&self.own.session, name)?;
+        if self.branches.contains_key(&name) {
+            return Err(EnlistError::Joined { resource: name });
+        }
+        let (give, lent) = Lent::new();
+        self.join_database(&name, Some("mysql"), Some(Box::new(LentConn(conn, give)))).await?;
+        Ok(lent)
+    }
+
+    /// The branch at the database `name`, as the type that has the functions of this kind of database.
+    #[cfg_attr(not(any(feature = "mysql", feature = "postgres", feature = "sqlite")), expect(dead_code))]
+    async fn branch_of<B: DatabaseBranch>(&mut self, name: &str, asked: &'static str) -> Result<&mut B, EnlistError> {
         let name = resource_name(&self.own.session, name)?;
         self.join_database(&name, Some(asked), None).await?;
         self.database_begun(&name).await?;
@@ -108,7 +226,7 @@ impl Transaction {
         self.used(name, begun)
     }
 
-    pub(super) async fn join_queues(&mut self, name: &ResourceName) -> Result<(), EnlistError> {
+    async fn join_queues(&mut self, name: &ResourceName) -> Result<(), EnlistError> {
         self.own.refuse_in_group().map_err(EnlistError::RollbackOnly)?;
         let Enlisted { resource, xid, .. } = self.enlist_now(name, false).await?;
         let joined = match resource.kind {
@@ -118,7 +236,7 @@ impl Transaction {
         self.joined(name, joined.map(|branch| Branch::Queues(Box::new(branch))))
     }
 
-    pub(super) async fn join_participant(&mut self, name: &ResourceName) -> Result<(), EnlistError> {
+    async fn join_participant(&mut self, name: &ResourceName) -> Result<(), EnlistError> {
         self.own.refuse_in_group().map_err(EnlistError::RollbackOnly)?;
         let joined = match self.enlist_now(name, false).await?.resource.kind {
             ResourceKind::Participant => Ok(Branch::Participant),

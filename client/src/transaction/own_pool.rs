@@ -16,7 +16,6 @@ use crate::branch::joined::{Isolation, JoinedBranch, Scripted};
 use crate::branch::script::filled;
 use crate::error::HandlerError;
 use crate::joinable::{JoinRequest, Joinable, JoinableIsolated};
-use crate::session::{Answer, Ask};
 
 impl Transaction {
     /// Returns this transaction's connection to the registered database `name`. The first call takes it from `pool`,
@@ -56,7 +55,6 @@ impl Transaction {
             if let Some(Branch::Joined(branch)) = self.branches.get_mut(&name) {
                 branch.isolation = isolation;
             }
-            self.start_timer(&name);
         }
         self.timed_out().map_or(Ok(()), |failure| Err(EnlistError::RollbackOnly(failure.cause)))?;
         match self.branches.get_mut(&name) {
@@ -77,13 +75,13 @@ impl Transaction {
     pub(crate) async fn join_pool<F: Future<Output = Result<JoinedBranch, HandlerError>>>(
         &mut self,
         name: &ResourceName,
-        (database, asked): (&str, &'static str),
+        database: &'static str,
         isolation: Option<Isolation>,
         begin: impl FnOnce(Scripted) -> F,
     ) -> Result<(), EnlistError> {
         let (resource, script) = self.enlist_scripted(name).await?;
         let Some(script) = script.filter(|_| resource.kind.to_string().starts_with(database)) else {
-            return self.joined(name, Err(other_kind(name.clone(), resource.kind, asked)));
+            return self.joined(name, Err(other_kind(name.clone(), resource.kind, database)));
         };
         self.has_early_marker |= !script.mark.is_empty();
         let script = Arc::new(filled(&script, self.id, self.time_left(), isolation));
@@ -100,10 +98,10 @@ impl Transaction {
     /// Asks the server whether a retry can help.
     async fn not_opened(&mut self, resource: &Resource, cause: HandlerError) -> EnlistError {
         self.script_errors.note(resource, Step::Open, &*cause);
-        let blame = Some(self.script_errors.add_to(v1::Blame::outage(String::new()), false));
+        let blame = self.script_errors.add_to(v1::Blame::outage(String::new()), false);
         let resource = resource.name.clone();
-        match self.own.session.send_request(Ask::Classify(v1::Classify { blame })).await {
-            Ok(Answer::Outcome(v1::TransactionOutcome { retryable: false, advice, .. })) if !advice.is_empty() => {
+        match self.own.session.classify(blame).await {
+            Some(v1::TransactionOutcome { retryable: false, advice, .. }) if !advice.is_empty() => {
                 EnlistError::Unsuitable { resource, cause, advice }
             }
             _ => EnlistError::Database { resource, cause },

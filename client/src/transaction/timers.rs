@@ -13,7 +13,7 @@ use super::Transaction;
 use crate::branch::Branch;
 use crate::limits::CUT_OFF_GRACE;
 
-/// One timer for each joined database.
+/// One timer for each database with a connection of the client. The script limits the others (P243).
 #[derive(Debug, Default)]
 pub(super) struct Timers {
     running: Vec<Timer>,
@@ -30,13 +30,8 @@ struct Timer {
 
 impl Transaction {
     pub(super) fn start_timer(&mut self, resource: &ResourceName) {
-        let is_delegated = self.is_delegated();
-        let cut_off = match self.branches.get_mut(resource).filter(|_| !is_delegated) {
-            Some(Branch::Database(branch)) => branch.cut_off(),
-            Some(Branch::Joined(branch)) => branch.open().cut_off(),
-            _ => None,
-        };
-        let Some(cut_off) = cut_off else { return };
+        let Some(Branch::Database(branch)) = self.branches.get(resource) else { return };
+        let Some(cut_off) = branch.cut_off().filter(|_| !self.is_delegated()) else { return };
         let cut_off = Arc::new(Mutex::new(Some(cut_off)));
         let (shared, id, name, deadline) = (Arc::clone(&cut_off), self.id, resource.clone(), self.own.deadline());
         let task = self.own.session.runtime().spawn(async move {

@@ -11,16 +11,16 @@ use handfast_db::{RollbackCause, with_causes};
 use handfast_drivers::databases;
 use handfast_protocol::{Blame, Resource, ResourceName};
 use handfast_wire::v1;
+use handfast_wire::v1::database_error::Step;
 use tokio::time::timeout;
 
 use super::causes::is_timeout;
-use super::local_blame::has_listed_code;
 use super::{Transaction, resource_name};
 use crate::branch::enlist::{Enlisted, not_enlisted};
 use crate::commit::outcome::InDoubt;
 use crate::commit::request::{CommitRequest, last_sends};
 use crate::commit::within::Within;
-use crate::error::{Cause, RefusalCode, Refused, RequestError, Unreadable};
+use crate::error::{RefusalCode, Refused, RequestError, Unreadable};
 use crate::limits::COMMIT_ANSWERED_WITHIN;
 use crate::receive::millis;
 use crate::session::{Answer, Ask, expect_response};
@@ -72,7 +72,7 @@ impl Transaction {
         execute: &mut impl for<'a> FnMut(&'a mut D, &'a str) -> BoxFuture<'a, Result<T, E>>,
     ) -> Result<(), WithinError> {
         self.own.enter("within").map_err(WithinError::RollbackOnly)?;
-        for setting in self.within_script().settings {
+        for setting in self.enlisted().script.unwrap_or_default().settings {
             execute(database, &setting).await.ok();
         }
         let result = run(sql, database, execute).await;
@@ -80,7 +80,7 @@ impl Transaction {
         let within = self.within.as_mut().expect("it has enlisted");
         within.is_open = result.is_ok();
         within.needs_prepare &= result.is_ok();
-        result.map_err(|cause| self.sql_failed(cause))
+        result.map_err(|cause| self.sql_failed(Step::Open, cause))
     }
 
     /// Ends the queue work after [`Self::within`]. From here on, the database's commit decides. It takes the same
@@ -97,13 +97,13 @@ impl Transaction {
             Ok(sql) => match run(sql, database, &mut execute).await {
                 Ok(()) => return Ok(()),
                 // A timeout says nothing about the marker row, which the server has just found open.
-                Err(cause) if is_timeout(&*cause) => return Err(self.sql_failed(cause)),
-                Err(cause) => self.sql_failed(cause),
+                Err(cause) if is_timeout(&*cause) => return Err(self.sql_failed(Step::Work, cause)),
+                Err(cause) => self.sql_failed(Step::Work, cause),
             },
             Err(WithinError::Request(error)) if error.code() == Some(RefusalCode::MarkerAbsent) => error.into(),
             Err(error) => return Err(self.reject_if_absent(database, &mut execute).await.unwrap_or(error)),
         };
-        self.blame_within(match works_without_marker(&error, self.probe_sql(), database, &mut execute).await {
+        self.blame_within(match works_without_marker(&error, &self.enlisted().probe, database, &mut execute).await {
             Ok(true) => Blame::Reject { error: error.to_string() }.into(),
             Ok(false) => v1::Blame::unknown(error.to_string()),
             // The server reads the probe's error, which may show a copy of the database (P161).
@@ -126,7 +126,7 @@ impl Transaction {
             }
             Err(absent) => absent.into(),
         };
-        works_without_marker(&error, self.probe_sql(), database, execute).await.ok()?.then(|| {
+        works_without_marker(&error, &self.enlisted().probe, database, execute).await.ok()?.then(|| {
             self.blame_within(Blame::Reject { error: error.to_string() }.into());
             error
         })
@@ -137,12 +137,12 @@ impl Transaction {
     #[doc(hidden)]
     pub async fn check_marker(&mut self) -> Result<Vec<String>, RequestError> {
         let ask = Ask::CheckMarker(v1::CheckMarker { gtrid: self.id.to_string(), probes: true });
-        match timeout(COMMIT_ANSWERED_WITHIN, self.own.session.send_request(ask)).await {
-            Ok(Ok(Answer::MarkerOpen(open))) => {
+        match self.own.session.send_within(ask, COMMIT_ANSWERED_WITHIN).await {
+            Ok(Answer::MarkerOpen(open)) => {
                 self.within.iter_mut().for_each(|within| within.may_be_absent |= !open.sql.is_empty());
                 Ok(open.sql)
             }
-            Ok(Err(RequestError::Refused(refused))) if refused.code == RefusalCode::MarkerAbsent => {
+            Err(RequestError::Refused(refused)) if refused.code == RefusalCode::MarkerAbsent => {
                 if let Some(within) = &mut self.within {
                     within.prepared.get_or_insert(Err(refused.clone()));
                 }
@@ -156,14 +156,18 @@ impl Transaction {
     #[doc(hidden)]
     pub async fn opening_sql(&mut self, resource: &str, limit: Option<Duration>) -> Result<Vec<String>, WithinError> {
         self.own.refuse_in_group().map_err(WithinError::RollbackOnly)?;
-        let resource = resource_name(&self.own.session, resource)?;
-        self.enter_within().map_err(WithinError::RollbackOnly)?;
-        let enlisted = self.enlist_within(&resource, limit).await;
-        self.own.leave();
-        Ok(self.note_within(resource, enlisted, true)?)
+        Ok(self
+            .enlist_within(resource_name(&self.own.session, resource)?, limit)
+            .await
+            .map_err(WithinError::RollbackOnly)??)
     }
 
-    pub(super) fn enter_within(&mut self) -> Result<(), RollbackCause> {
+    /// Returns the opening SQL, or the error of the request.
+    async fn enlist_within(
+        &mut self,
+        name: ResourceName,
+        limit: Option<Duration>,
+    ) -> Result<Result<Vec<String>, RequestError>, RollbackCause> {
         if self.within.is_some() {
             let cause = RollbackCause::Server { reason: SECOND_WITHIN.to_owned() };
             self.own.fail(cause.clone());
@@ -171,80 +175,46 @@ impl Transaction {
             return Err(cause);
         }
         self.failure().map_or(Ok(()), |failure| Err(failure.cause))?;
-        self.own.enter("within")
-    }
-
-    /// Returns the opening SQL. `needs_prepare`: the application calls [`Self::prepare`], and so may skip it.
-    pub(super) fn note_within(
-        &mut self,
-        resource: ResourceName,
-        mut enlisted: Result<v1::Enlisted, RequestError>,
-        needs_prepare: bool,
-    ) -> Result<Vec<String>, RequestError> {
-        self.signals.iter().for_each(|signals| signals.note_within(&resource));
-        if let Err(error) = &enlisted {
-            self.own.fail(not_enlisted(&resource, error));
-        }
-        let refusal = enlisted.as_ref().err().filter(|error| !error.is_retryable());
-        let blame = refusal.map(|error| v1::Blame::unknown(error.to_string()));
-        let probe = enlisted.as_ref().map(|enlisted| enlisted.probe.clone()).unwrap_or_default();
-        let needs_closing = enlisted.as_ref().ok().filter(|enlisted| enlisted.needs_closing);
-        let needs_closing = needs_closing.and_then(|it| Resource::try_from(it.resource.clone()?).ok()).map(Box::new);
+        self.own.enter("within")?;
+        let enlisted = self.ask_within(&name, limit).await;
+        self.own.leave();
+        self.signals.iter().for_each(|signals| signals.note_within(&name));
+        let error = enlisted.as_ref().err().inspect(|error| self.own.fail(not_enlisted(&name, error)));
         self.within = Some(Within {
-            resource,
-            kind: enlisted.as_ref().ok().and_then(|it| it.resource.as_ref()?.kind.parse().ok()),
-            probe,
-            script: enlisted.as_mut().ok().and_then(|enlisted| enlisted.script.take()).unwrap_or_default(),
-            outage_errors: enlisted.as_mut().map(|it| std::mem::take(&mut it.outage_errors)).unwrap_or_default(),
-            needs_closing,
+            resource: name,
+            enlisted: Box::new(enlisted.as_ref().cloned().unwrap_or_default()),
             may_be_absent: false,
             is_open: false,
-            needs_prepare: needs_prepare && enlisted.is_ok(),
+            needs_prepare: enlisted.is_ok(),
             prepared: None,
-            blame,
+            blame: error.filter(|error| !error.is_retryable()).map(|error| v1::Blame::unknown(error.to_string())),
         });
-        Ok(enlisted?.sql)
+        Ok(enlisted.map(|enlisted| enlisted.sql))
     }
 
-    /// The statement to run if the marker row is gone. Used by the HTTP API.
+    /// The server's response to [`Self::within`], or an empty one. Used by the HTTP API.
     #[doc(hidden)]
-    pub fn probe_sql(&self) -> &str {
-        self.within.as_ref().map_or("", |within| &within.probe)
-    }
-
-    /// The settings for the database of [`Self::within`], and what ends a worker's transaction. Used by the HTTP API.
-    #[doc(hidden)]
-    pub fn within_script(&self) -> v1::Script {
-        self.within.as_ref().map(|within| (*within.script).clone()).unwrap_or_default()
-    }
-
-    /// The errors of the database of [`Self::within`] that are outages. Used by the HTTP API.
-    #[doc(hidden)]
-    pub fn outage_errors(&self) -> &[String] {
-        self.within.as_ref().map(|within| within.outage_errors.as_slice()).unwrap_or_default()
+    pub fn enlisted(&self) -> v1::Enlisted {
+        self.within.as_ref().map(|within| (*within.enlisted).clone()).unwrap_or_default()
     }
 
     /// The statement that precedes the closing SQL of a program which may swallow its error. Used by the HTTP API.
     #[doc(hidden)]
     pub fn absence_sql(&self) -> Option<String> {
-        let resource = self.within.as_ref()?.needs_closing.as_deref()?;
-        databases::of(resource.kind)?.absence_sql(resource, self.id)
+        let v1::Enlisted { resource, needs_closing, .. } = self.enlisted();
+        let resource = Resource::try_from(resource.filter(|_| needs_closing)?).ok()?;
+        databases::of(resource.kind)?.absence_sql(&resource, self.id)
     }
 
-    pub(super) async fn enlist_within(
-        &mut self,
-        resource: &ResourceName,
-        limit: Option<Duration>,
-    ) -> Result<v1::Enlisted, RequestError> {
+    async fn ask_within(&mut self, name: &ResourceName, limit: Option<Duration>) -> Result<v1::Enlisted, RequestError> {
         let (session, dependent) = (&self.own.session, self.role.number());
         // The coordinator must know of another last resource in order to refuse this one.
         if let Some(joining) = self.joining.take() {
             Enlisted::ask(session, self.id, dependent, &joining.name, false).await?;
         }
-        let marker = v1::enlist::Marker::Within.into();
-        let (gtrid, resource) = (self.id.to_string(), resource.to_string());
-        let limit_ms = limit.map_or(0, |limit| millis(limit).max(1));
-        let ask = v1::Enlist { gtrid, resource, dependent, marker, anchor: None, script: true, limit_ms };
+        let (gtrid, resource, marker) = (self.id.to_string(), name.to_string(), v1::enlist::Marker::Within.into());
+        let (limit_ms, ends_session) = (limit.map_or(0, |limit| millis(limit).max(1)), limit.is_some());
+        let ask = v1::Enlist { gtrid, resource, dependent, marker, anchor: None, script: true, limit_ms, ends_session };
         expect_response!(session, session.send_request(Ask::Enlist(ask)).await?, Enlisted, "within")
     }
 
@@ -291,11 +261,10 @@ impl Transaction {
         let (prepared, _) = ready.map_err(|failure| WithinError::RollbackOnly(failure.cause))?;
         let (id, is_sending) = (self.id, !sends.is_empty());
         let asking = async { CommitRequest::start(&session, id, prepared, sends, None).await?.answer().await };
-        let late = |_| RequestError::Lost { server: session.server().clone(), cause: Cause::TimedOut };
         // Whoever gives up this wait rolls the database back, perhaps before the server's check. A rollback without
         // blame would then reject the messages (P129).
         self.blame_within(v1::Blame::outage("the prepare was given up before it was answered".to_owned()));
-        let answer = timeout(COMMIT_ANSWERED_WITHIN, asking).await.map_err(late)?;
+        let answer = timeout(COMMIT_ANSWERED_WITHIN, asking).await.map_err(|_| session.timed_out())?;
         self.within.as_mut().expect("it was put back above").blame = None;
         match answer {
             Ok(Answer::Go(go)) => Ok(go.sql),
@@ -348,11 +317,12 @@ impl Transaction {
         InDoubt::new(self.own.session.clone(), self.id)
     }
 
-    fn sql_failed(&mut self, cause: SqlError) -> WithinError {
+    fn sql_failed(&mut self, step: Step, cause: SqlError) -> WithinError {
         let resource = self.within.as_ref().expect("SQL follows the enlist").resource.clone();
         self.own.fail(RollbackCause::Database { resource: resource.clone(), error: cause.to_string() });
-        let blame = if has_listed_code(self.outage_errors(), &*cause) { v1::Blame::outage } else { v1::Blame::unknown };
-        self.blame_within(blame(format!("a statement of Handfast failed at {resource}: {}", with_causes(&*cause))));
+        let error = format!("a statement of Handfast failed at {resource}: {}", with_causes(&*cause));
+        let causes = self.causes_of(&*cause).into_iter().map(|cause| v1::DatabaseError { step: step.into(), ..cause });
+        self.blame_within(v1::Blame { causes: causes.collect(), ..v1::Blame::unknown(error) });
         WithinError::Sql { resource, cause }
     }
 

@@ -51,7 +51,7 @@ impl Calls<'_> {
             };
             if let Err(error) = call.await {
                 // If an earlier call has ended the database's transaction, later rows have committed by themselves (P129).
-                if index > 0 && !tx.explains_absent_marker(&*error) {
+                if index > 0 && !tx.explains_absent_marker(&*error).await {
                     tx.reject_if_joined_marker_absent().await;
                 }
                 return Err(error);

@@ -187,3 +187,10 @@ pub async fn is_mariadb(conn: &mut Conn) -> Result<bool, Error> {
     let version: Option<String> = conn.query_first("SELECT VERSION()").await?;
     Ok(version.is_some_and(|version| version.contains("MariaDB")))
 }
+
+/// Whether this is a node of Galera, or of Group Replication with several primaries.
+pub async fn is_multi_primary(conn: &mut Conn) -> Result<bool, Error> {
+    let find = "SHOW GLOBAL VARIABLES WHERE Variable_name = 'wsrep_on' AND Value = 'ON' \
+                OR Variable_name = 'group_replication_single_primary_mode' AND Value = 'OFF'";
+    Ok(conn.query_first::<(String, String), _>(find).await?.is_some())
+}

@@ -26,6 +26,10 @@ pub fn blame_of_mysql(error: &Error) -> Blame {
     if is_of_schema(error) { Blame::None } else { of_mysql(error, StatementStage::Ran).blame(|| mysql_text(error)) }
 }
 
+pub fn is_conflict(error: &Error) -> bool {
+    matches!(error, Error::Server(error) if CONFLICTS.contains(&error.code))
+}
+
 /// Whether the error is a fault of the schema or of storage (P151).
 pub fn is_of_schema(error: &Error) -> bool {
     matches!(error, Error::Server(error) if is_listed(codes::SCHEMA, &error.code.to_string(), &error.message))

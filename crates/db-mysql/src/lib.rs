@@ -51,7 +51,6 @@ use admin::MysqlAdmin;
 
 pub use admin::run_outside_transaction;
 pub use client::{LentConn, MysqlBranch, MysqlStatementError};
-pub use fault::blame_of_mysql;
 
 #[derive(Debug, Clone, Copy)]
 pub struct Mysql;

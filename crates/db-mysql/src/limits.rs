@@ -52,6 +52,9 @@ pub const RESTORE_PAUSE_MAX: Duration = Duration::from_secs(3);
 pub const ENGINES_CHECKED_FOR: Duration = Duration::from_millis(500);
 /// The same for `resource add` and `resource test`.
 pub const ENGINES_EXAMINED_FOR: Duration = Duration::from_secs(5);
+/// An application's session repeats its own search after this time, and this multiple of the time that it has taken.
+pub const ENGINES_TRUSTED_FOR: Duration = Duration::from_secs(10);
+pub const ENGINES_TRUSTED_FOR_SEARCHES: u32 = 100;
 
 /// An error names this many tables.
 pub const TABLES_NAMED_MAX: usize = 10;

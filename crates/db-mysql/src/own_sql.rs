@@ -38,12 +38,14 @@ pub fn check(spare: usize) -> String {
     format!("RELEASE SAVEPOINT handfast_spare_{spare}; SAVEPOINT handfast_spare_{spare}")
 }
 
-/// The last query, of four statements. The server stops at the first error, so the number of results identifies it.
-pub fn commit(outcome: &str, gtrid: &str) -> String {
-    format!("{}; {COMMIT}", mark(outcome, gtrid))
+/// The last query, of four statements, or five with an `xid`. The server stops at the first error, so the number of
+/// results identifies it.
+pub fn commit(outcome: &str, gtrid: &str, xid: Option<&str>) -> String {
+    let commit = xid.map_or(COMMIT.to_owned(), |xid| format!("XA END {xid}; XA COMMIT {xid} ONE PHASE"));
+    format!("{}; {commit}", mark(outcome, gtrid))
 }
 
-/// The last query of an XA transaction, of five statements.
+/// The last query at a two-phase resource, of five statements.
 pub fn prepare(outcome: &str, gtrid: &str, xid: &str) -> String {
     format!("{}; XA END {xid}; XA PREPARE {xid}", mark(outcome, gtrid))
 }

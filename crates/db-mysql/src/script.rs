@@ -7,7 +7,8 @@ use handfast_db::{ReportedError, insert_marker};
 use handfast_protocol::Xid;
 use handfast_protocol::marker::COPY_ERROR;
 
-use crate::coordinator::{EXEMPTING_COMMENT, failure_if};
+use crate::coordinator::{EXEMPTING_COMMENT, SYSTEM_DATABASES, failure_if};
+use crate::limits::{ENGINES_TRUSTED_FOR, ENGINES_TRUSTED_FOR_SEARCHES};
 use crate::tables::Tables;
 
 /// The binary log must be flushed too, or crash recovery rolls back transactions that InnoDB has flushed (P49).
@@ -34,7 +35,10 @@ pub const INCOMPLETE_ROLLBACK: u16 = 1196;
 const PLAIN_SAVEPOINT: &str = "handfast_begun";
 const XA_SAVEPOINT: &str = "handfast_xa";
 
-pub fn join(Join { resource, id, probes, instance, allows_xa }: Join<'_>) -> Script {
+/// The default database with which the session has begun its first guarded transaction.
+const FIRST_DATABASE: &str = "@handfast_database";
+
+pub fn join(Join { resource, id, probes, instance, allows_xa, .. }: Join<'_>) -> Script {
     let (tables, is_last) = (Tables::of(resource), resource.kind.is_last_resource());
     // XA refuses a program's COMMIT and ROLLBACK. Galera has no XA, and MySQL would refuse temporary tables in it.
     let is_xa = !is_last || (allows_xa && instance.is_mariadb && !instance.is_multi_primary);
@@ -44,8 +48,9 @@ pub fn join(Join { resource, id, probes, instance, allows_xa }: Join<'_>) -> Scr
     let [for_commit, for_close] = [1, 2].map(|number| format!("SAVEPOINT {savepoint}_{number}"));
     let (check, restore) = (check_server(is_last), restore(instance));
     let mark = insert_marker((&tables.outcome, &tables.resource), resource, &key, "", None);
+    let guards = guards(TIME_LEFT, instance);
     let mut script = Script {
-        open: vec![format!("SET {}, last_insert_id = 0, {check}", guards(TIME_LEFT, instance))],
+        open: vec![format!("SET {guards}, last_insert_id = 0, {check}, {}", check_engines())],
         close: vec![format!("RELEASE {for_close}"), format!("SET {check}")],
         undo: undo(is_xa.then_some(&xid), instance),
         roll_back: statements([ROLL_BACK, &restore]),
@@ -98,8 +103,9 @@ pub fn xid_text(gtrid: &str, xid: &Xid) -> String {
 pub fn guards(milliseconds_left: &str, instance: Instance) -> String {
     let seconds = format!("({milliseconds_left} + {}) DIV 1000 + 1", DATABASE_LIMIT_GRACE.as_millis());
     // A pool may have taken the connection back before the last restore. Without the sum, a switch would be a text.
-    let saved =
-        changed_settings(instance).map(|name| format!("@handfast_{name} = COALESCE(@handfast_{name}, @@{name} + 0)"));
+    let saved = changed_settings(instance)
+        .map(|name| format!("@handfast_{name} = COALESCE(@handfast_{name}, @@{name} + 0)"))
+        .chain([format!("{FIRST_DATABASE} = COALESCE({FIRST_DATABASE}, DATABASE())")]);
     let mut all = format!(
         "{}, SESSION autocommit = 0, SESSION wait_timeout = LEAST(@@wait_timeout, {seconds})",
         with_variables(&Vec::from_iter(saved).join(", "))
@@ -135,14 +141,54 @@ fn with_variables(sql: &str) -> String {
 fn check_server(is_last: bool) -> String {
     let mut checks = vec![(TAKES_WRITES, ScriptFault::ReadOnly), (IS_FLUSHED, ScriptFault::NotFlushed)];
     checks.extend((!is_last).then_some((IS_DETACHED, ScriptFault::NotDetached)));
-    let failures =
-        checks.iter().map(|(holds, fault)| failure_if(&format!("NOT {holds}"), &format!("'{}'", fault.word())));
-    Vec::from_iter(failures).join(", ")
+    Vec::from_iter(checks.iter().map(|(holds, fault)| raise_unless(holds, *fault))).join(", ")
+}
+
+/// Assignments that fail, with its name, while the session's user can write to a table without transactions (P229). The
+/// search opens each table, so a session that has passed it skips it for a while.
+pub fn check_engines() -> String {
+    // MariaDB would read all columns again for each table of a correlated query, and always for a join.
+    let is_writable = format!(
+        "(t.table_schema, t.table_name) IN (SELECT table_schema, table_name FROM information_schema.columns \
+         WHERE table_schema NOT IN ({SYSTEM_DATABASES}) AND LOCATE('insert', privileges) + LOCATE('update', privileges))"
+    );
+    let find = format!(
+        "SELECT CONCAT({}, ' ', t.table_schema, '.', t.table_name) FROM information_schema.tables AS t \
+         WHERE t.table_schema NOT IN ({SYSTEM_DATABASES}) AND IF(t.engine <> 'InnoDB' \
+         AND t.table_type IN ('BASE TABLE', 'SYSTEM VERSIONED') AND LOCATE('{EXEMPTING_COMMENT}', t.table_comment) = 0 \
+         AND 'NO' = (SELECT transactions FROM information_schema.engines AS e WHERE e.engine = t.engine), \
+         {is_writable}, FALSE) LIMIT 1",
+        word(ScriptFault::NoRollback)
+    );
+    let (until, is_due) = ("@handfast_checked_until", "COALESCE(@handfast_checked_until, 0) <= UNIX_TIMESTAMP()");
+    let next = format!(
+        "UNIX_TIMESTAMP() + {} + TIMESTAMPDIFF(MICROSECOND, NOW(6), SYSDATE(6)) * {ENGINES_TRUSTED_FOR_SEARCHES} DIV 1000000",
+        ENGINES_TRUSTED_FOR.as_secs()
+    );
+    // No assignment of a statement takes effect if one of them fails.
+    let check = failure_if(is_due, &format!("COALESCE(({find}), 'ON')"));
+    with_variables(&format!("{check}, {until} = IF({is_due}, {next}, {until})"))
+}
+
+/// SQL for the error of a wrong default database: `otherwise`, unless the program has changed it.
+pub fn error_of_use(otherwise: &str) -> String {
+    let changed = format!("IF({FIRST_DATABASE} <> DATABASE(), {},", word(ScriptFault::ChangedDatabase));
+    format!("{} {otherwise} {}", with_variables(&changed), with_variables(")"))
+}
+
+/// An assignment that fails unless the condition holds.
+pub fn raise_unless(holds: &str, fault: ScriptFault) -> String {
+    failure_if(&format!("NOT {holds}"), &word(fault))
+}
+
+/// SQL for the word of a fault. It has two parts, because an ORM quotes a statement in any of its errors.
+fn word(fault: ScriptFault) -> String {
+    format!("CONCAT('{}')", fault.word().replacen('_', "', '_", 1))
 }
 
 /// A statement that fails unless the query finds a row.
 fn require(query: &str, fault: ScriptFault) -> String {
-    format!("SET {}", failure_if(&format!("NOT EXISTS ({query} LOCK IN SHARE MODE)"), &format!("'{}'", fault.word())))
+    format!("SET {}", raise_unless(&format!("EXISTS ({query} LOCK IN SHARE MODE)"), fault))
 }
 
 /// Rolls back, and fails if rows remain (P244). After a deadlock, the warning is the last one of the failed statement.
@@ -154,24 +200,29 @@ fn undo(xid: Option<&str>, instance: Instance) -> Vec<String> {
         Some(xid) => vec![format!("XA END {xid}"), format!("XA ROLLBACK {xid}")],
         None => statements([ROLL_BACK]),
     });
-    let remain = format!(
-        "{INCOMPLETE_ROLLBACK} IN (@handfast_earlier, @handfast_warning) AND NOT {}",
-        may_repeat_rows(instance.is_mariadb)
-    );
-    // The word has two parts, because an ORM quotes a statement in any of its errors.
-    let check = failure_if(&remain, &format!("CONCAT('{}')", ScriptFault::RowsRemain.word().replacen('_', "', '_", 1)));
-    all.extend([read("CONDITION 1 @handfast_warning = MYSQL_ERRNO"), format!("SET {}", with_variables(&check))]);
+    let has_warned = with_variables(&format!("{INCOMPLETE_ROLLBACK} IN (@handfast_earlier, @handfast_warning) AND"));
+    all.extend([read("CONDITION 1 @handfast_warning = MYSQL_ERRNO"), check_remains(&has_warned, instance.is_mariadb)]);
     all
 }
 
-/// The warning of a rollback names no table. It may mean one whose rows may repeat (P229), or a temporary one, which
-/// only MariaDB counts.
-pub fn may_repeat_rows(is_mariadb: bool) -> String {
-    let exempt =
-        format!("SELECT 1 FROM information_schema.tables WHERE LOCATE('{EXEMPTING_COMMENT}', table_comment) > 0");
-    let temporary = " UNION ALL SELECT 1 FROM information_schema.session_status \
-                     WHERE variable_name = 'COM_CREATE_TEMPORARY_TABLE' AND variable_value > 0";
-    format!("EXISTS ({exempt}{})", if is_mariadb { temporary } else { "" })
+/// A statement that fails after the warning of a rollback, unless that may mean a table whose rows may repeat (P229), or
+/// a temporary one. The warning names no table. `has_warned` is empty, or a condition that ends with `AND`.
+pub fn check_remains(has_warned: &str, is_mariadb: bool) -> String {
+    let word = word(ScriptFault::RowsRemain);
+    let remain = format!(
+        "{has_warned} NOT EXISTS \
+         (SELECT 1 FROM information_schema.tables WHERE LOCATE('{EXEMPTING_COMMENT}', table_comment) > 0)"
+    );
+    if is_mariadb {
+        let temporary = "SELECT 1 FROM information_schema.session_status \
+                         WHERE variable_name = 'COM_CREATE_TEMPORARY_TABLE' AND variable_value > 0";
+        return format!("SET {}", failure_if(&format!("{remain} AND NOT EXISTS ({temporary})"), &word));
+    }
+    // MySQL counts temporary tables with the others, and only SHOW has that counter. The function raises its argument.
+    format!(
+        "SHOW SESSION STATUS WHERE Variable_name = 'Com_create_table' \
+         AND UUID_TO_BIN(IF(Value = 0 AND {remain}, {word}, NULL))"
+    )
 }
 
 pub fn fault(ReportedError { number, message, .. }: ReportedError<'_>, step: Step) -> Option<ScriptFault> {

@@ -12,8 +12,9 @@ pub const GENERIC: &str = "generic";
 /// Stands for an administrator's own file in an address.
 pub const FILE_DIALECT: &str = "file";
 
-const SHIPPED: [(&str, &str); 3] = [
+const SHIPPED: [(&str, &str); 4] = [
     (GENERIC, include_str!("../dialects/generic.toml")),
+    ("mysql", include_str!("../dialects/mysql.toml")),
     ("oracle", include_str!("../dialects/oracle.toml")),
     ("sqlserver", include_str!("../dialects/sqlserver.toml")),
 ];

@@ -34,9 +34,7 @@ use handfast_protocol::{CallFailed, GlobalId, PreparedName, Resource, ResourceKi
 
 use admin::PostgresAdmin;
 
-pub use client::{
-    LentClient, Pipeline, PipelineClient, PostgresBranch, PostgresStatementError, blame_of, postgres_text,
-};
+pub use client::{LentClient, Pipeline, PipelineClient, PostgresBranch, PostgresStatementError, postgres_text};
 pub use coordinator::{AddressRefused, PostgresAddress};
 
 #[derive(Debug, Clone, Copy)]

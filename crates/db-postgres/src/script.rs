@@ -8,8 +8,7 @@ use handfast_protocol::{PreparedName, Resource};
 
 use crate::coordinator::PostgresAddress;
 
-/// A cursor `WITH HOLD`, which a commit must evaluate and cannot. It also identifies the transaction, because each end
-/// removes it.
+/// The cursor of the [`guard`]. It also identifies the transaction, because each end removes it.
 const GUARD: &str = "handfast_guard";
 
 /// Makes the commit wait for the WAL flush (P13). Only `off` skips that wait. The other values select which standbys to
@@ -32,17 +31,26 @@ const RESTORE_USER: &str = "\
     pg_catalog.set_config('role', pg_catalog.current_setting('handfast.role'), true) \
     WHERE pg_catalog.current_setting('handfast.role') <> ''";
 
-pub fn join(Join { resource, id, probes, .. }: Join<'_>) -> Script {
-    let refusal = ScriptFault::OwnCommit.word();
-    let guard = format!(
-        "DECLARE {GUARD} CURSOR WITH HOLD FOR SELECT pg_catalog.current_setting(\
-         '{refusal}, only Handfast commits after join: use within for a framework that commits')"
-    );
+/// At REPEATABLE READ, `LOCK TABLE` protects reads only if it precedes the snapshot. DDL takes such locks too, on a table
+/// whose row in the catalog it writes.
+const HAS_LATE_LOCK: &str = "\
+    pg_catalog.current_setting('transaction_isolation') = 'repeatable read' AND EXISTS (\
+    SELECT FROM pg_catalog.pg_lock_status() AS l JOIN pg_catalog.pg_class AS c ON c.oid = l.relation \
+    WHERE l.pid = pg_catalog.pg_backend_pid() AND c.relkind IN ('r', 'p') AND c.relpersistence <> 't' \
+    AND l.mode IN ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock') \
+    AND pg_catalog.age(c.xmin) > 0)";
+
+pub fn join(Join { resource, id, probes, ends_session, .. }: Join<'_>) -> Script {
+    let word = ScriptFault::OwnCommit.word();
+    let refusal = format!("{word}, only Handfast commits after join: use within for a framework that commits");
+    let guard = guard(GUARD, &refusal, ends_session);
     let check = format!("SELECT {}, {NOTE_USER}, {}", check_database(resource), time_limits(TIME_LEFT));
     let mark = format!(
         "INSERT INTO {} (gtrid, outcome) \
-         VALUES (pg_catalog.decode('{GTRID}', 'hex'), CASE WHEN {IS_FLUSHED} THEN '{COMMITTED}' END)",
-        resource.table(OUTCOME_TABLE)
+         VALUES (pg_catalog.decode('{GTRID}', 'hex'), \
+         CASE WHEN {HAS_LATE_LOCK} THEN pg_catalog.current_setting('{}') WHEN {IS_FLUSHED} THEN '{COMMITTED}' END)",
+        resource.table(OUTCOME_TABLE),
+        ScriptFault::LateLock.word()
     );
     let mut close = statements([&format!("MOVE FORWARD 0 IN {GUARD}"), DEFERRED, RESTORE_USER]);
     close.extend(probes.iter().cloned().chain([mark]));
@@ -55,6 +63,16 @@ pub fn join(Join { resource, id, probes, .. }: Join<'_>) -> Script {
     let (begin, open, roll_back) =
         (statements(["BEGIN"]), statements([ISOLATE, &guard, &check]), statements(["ROLLBACK"]));
     Script { begin, open, close, commit, roll_back, abort: abort(), ..Script::default() }
+}
+
+/// Declares a cursor `WITH HOLD`, which a commit must evaluate and cannot (P242). The failed commit is a rollback, after
+/// which later statements commit by themselves, unless the guard `ends_session`.
+pub fn guard(cursor: &str, refusal: &str, ends_session: bool) -> String {
+    // A role that the program has assumed may not signal the session.
+    let end = " || pg_catalog.left(pg_catalog.concat(pg_catalog.set_config('role', 'none', true), \
+               pg_catalog.pg_terminate_backend(pg_catalog.pg_backend_pid())), 0)";
+    let end = if ends_session { end } else { "" };
+    format!("DECLARE {cursor} CURSOR WITH HOLD FOR SELECT pg_catalog.current_setting('{refusal}'{end})")
 }
 
 /// The name has only digits, letters, `-`, `:` and `_`, so nothing in it needs quoting.
@@ -124,6 +142,7 @@ pub fn fault(ReportedError { sqlstate, message, .. }: ReportedError<'_>, step: S
         (Step::Open, "42501") => ScriptFault::NoPrivilege,
         (Step::Open, "25001" | "25P02" | "42P03") => ScriptFault::InTransaction,
         (Step::Close, "34000") if message.contains(GUARD) => ScriptFault::Ended,
+        (Step::Close, "42704") if raised == Some(ScriptFault::LateLock) => ScriptFault::LateLock,
         (Step::Close, "25P02") => ScriptFault::Aborted,
         (Step::Close, "42501") if message.contains(OUTCOME_TABLE) => ScriptFault::NoPrivilege,
         (Step::Close, _) if message.contains(OUTCOME_TABLE) => ScriptFault::Unmarked,

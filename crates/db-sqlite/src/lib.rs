@@ -49,7 +49,7 @@ use handfast_protocol::{CallFailed, GlobalId, Resource, ResourceKind};
 
 use admin::SqliteAdmin;
 
-pub use client::{LentConnection, SqliteBranch, SqliteRow, SqliteStatementError, blame_of_sqlite};
+pub use client::{LentConnection, SqliteBranch, SqliteRow, SqliteStatementError};
 
 #[derive(Debug, Clone, Copy)]
 pub struct Sqlite;

@@ -22,6 +22,10 @@ pub const GUARD: [&str; 2] = [
 ];
 pub const UNGUARD: &str = "DELETE FROM temp.handfast_guard";
 
+/// After a change of the schema, each `ROLLBACK TO` of that transaction aborts the program's open queries. This reloads
+/// the schema, and so hides the creation of the guard's table, where that cannot precede the transaction.
+pub const FORGET_CREATION: &str = "PRAGMA writable_schema = RESET";
+
 /// The savepoint that identifies the transaction (P48).
 const SAVEPOINT: &str = "handfast_begun";
 
@@ -43,11 +47,17 @@ pub fn join(Join { resource, .. }: Join<'_>) -> Script {
     ]);
     Script {
         // SQLite refuses the first inside a transaction. Its default suffices in WAL mode.
-        settings: statements(["PRAGMA synchronous = EXTRA", THROUGH_CACHES[0], THROUGH_CACHES[1], NO_CHECKPOINTS]),
+        settings: statements([
+            "PRAGMA synchronous = EXTRA",
+            THROUGH_CACHES[0],
+            THROUGH_CACHES[1],
+            NO_CHECKPOINTS,
+            GUARD[0],
+        ]),
         begin: statements([BEGIN]),
         open: statements([&check, GUARD[0], GUARD[1], &format!("SAVEPOINT {SAVEPOINT}")]),
         mark: vec![insert_marker((OUTCOME_TABLE, RESOURCE_TABLE), resource, &key, "", None)],
-        find_mark: vec![fail_if(&[(&lacks_mark, ScriptFault::RolledBack)])],
+        find_mark: statements([&fail_if(&[(&lacks_mark, ScriptFault::RolledBack)]), FORGET_CREATION]),
         close: vec![format!("RELEASE {SAVEPOINT}"), fail_if(&[(IS_NOT_FLUSHED, ScriptFault::NotFlushed)])],
         // COMMIT also succeeds in a transaction that other code has begun since the release (P6).
         commit: statements([UNGUARD, "COMMIT", &fail_if(&[(&lacks_mark, ScriptFault::Ended)])]),
@@ -78,6 +88,7 @@ fn fail_if(checks: &[(&str, ScriptFault)]) -> String {
 
 pub fn fault(ReportedError { number, message, .. }: ReportedError<'_>, step: Step) -> Option<ScriptFault> {
     Some(match (step, number? & 0xFF) {
+        (Step::Work, SQLITE_BUSY) => ScriptFault::OwnLock,
         (Step::Work | Step::RollBack, _) => return None,
         (Step::Open, SQLITE_CONSTRAINT) => ScriptFault::OtherDatabase,
         (Step::Open, SQLITE_ERROR) if message.contains("no such table") => ScriptFault::OtherDatabase,

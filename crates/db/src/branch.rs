@@ -230,11 +230,13 @@ pub struct Stopped {
     pub error: String,
     /// The statement ended the transaction, so a rollback does not undo the work before it.
     pub has_ended: bool,
+    /// The statement has lost against concurrent work, so it is repeated at once (P191).
+    pub is_conflict: bool,
 }
 
 impl Stopped {
     pub fn new(index: Option<usize>, fault: Fault, error: String) -> Stopped {
-        Stopped { index, fault, error, has_ended: false }
+        Stopped { index, fault, error, has_ended: false, is_conflict: false }
     }
 }
 

@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 use handfast_protocol::marker::{Anchor, COMMITTED, COPY_ERROR, ROLLED_BACK};
 use handfast_protocol::{GlobalId, MarkerState, Outcome, Resource};
 
-use crate::script::{Guard, Script};
+use crate::script::{Guard, Instance, Script};
 
 /// The statements that a client runs in order, through any framework. Each is a single statement without parameters or
 /// results, and has no character that a framework could take for a parameter.
@@ -32,7 +32,7 @@ pub struct WithinSql {
 #[derive(Debug, Clone, Copy)]
 pub enum WithinCaller {
     /// A transaction of the program.
-    Program,
+    Program(Instance),
     /// A call that begins its own transaction, and has set an anchor (P137).
     Anchored(Anchor),
     /// A worker, whose adapter owns the database's transaction.

@@ -57,6 +57,8 @@ pub struct Join<'a> {
     pub instance: Instance,
     /// Whether a last resource may use an XA transaction as its guard.
     pub allows_xa: bool,
+    /// Whether a refused commit also ends the session, if it ends the transaction (P242).
+    pub ends_session: bool,
 }
 
 /// The request of a worker to guard and limit its transaction under `within` (P242).
@@ -64,6 +66,8 @@ pub struct Join<'a> {
 pub struct Guard {
     pub time_left: Duration,
     pub instance: Instance,
+    /// As in [`Join`].
+    pub ends_session: bool,
 }
 
 /// Whose statement has failed: the program's, or one of a [`Script`].
@@ -82,17 +86,25 @@ pub enum ScriptFault {
     OtherDatabase,
     /// The connection is to a copy of the database (P161).
     Copy,
+    /// The program has left the registered database with `USE`.
+    ChangedDatabase,
     ReadOnly,
     NotFlushed,
     OtherRole,
     NotDetached,
     AttachedFile,
     NoPrivilege,
+    /// The connection's user can write to a table without transactions (P229).
+    NoRollback,
     InTransaction,
     NoTransaction,
     /// The guard has refused a commit or rollback of the program.
     OwnCommit,
     LateIsolation,
+    /// The program has locked a table after the snapshot, which the guard has taken.
+    LateLock,
+    /// A statement has found SQLite locked, perhaps by this very transaction.
+    OwnLock,
     /// The open transaction is not the one that the script has opened.
     Ended,
     /// The database has rolled back, and nothing can have been stored since.
@@ -109,13 +121,17 @@ pub enum ScriptFault {
 
 impl ScriptFault {
     /// The faults that a script raises by itself, each with the word in its error.
-    const RAISED: [(ScriptFault, &str); 10] = [
+    const RAISED: [(ScriptFault, &str); 14] = [
         (ScriptFault::OtherDatabase, "handfast_other_database"),
+        (ScriptFault::ChangedDatabase, "handfast_changed_database"),
+        (ScriptFault::LateLock, "handfast_late_lock"),
         (ScriptFault::ReadOnly, "handfast_read_only"),
         (ScriptFault::NotFlushed, "handfast_not_flushed"),
         (ScriptFault::OtherRole, "handfast_other_role"),
         (ScriptFault::NotDetached, "handfast_not_detached"),
         (ScriptFault::AttachedFile, "handfast_attached_file"),
+        (ScriptFault::NoRollback, "handfast_no_rollback"),
+        (ScriptFault::NoTransaction, "handfast_no_transaction"),
         (ScriptFault::OwnCommit, "handfast_own_commit"),
         (ScriptFault::Ended, "handfast_ended"),
         (ScriptFault::RolledBack, "handfast_rolled_back"),
@@ -142,6 +158,10 @@ impl ScriptFault {
                 "the connection is to another database than the registered one, or to a copy of it; connect to that one, \
                  or, if Handfast's tables were dropped, run: handfast resource repair NAME"
             }
+            ScriptFault::ChangedDatabase => {
+                "the program has changed the connection's database with USE; change it back before the transaction \
+                 ends, or declare that database with ?tenants="
+            }
             ScriptFault::ReadOnly => {
                 "the database is a standby or read-only; connect to its primary, and let the connection write"
             }
@@ -158,19 +178,33 @@ impl ScriptFault {
             ScriptFault::NoPrivilege => {
                 "grant the connection's role INSERT on handfast_outcome and SELECT on handfast_resource"
             }
+            ScriptFault::NoRollback => {
+                "the connection's user can write to that table, which cannot roll back, as with MyISAM or Aria; run \
+                 ALTER TABLE ... ENGINE = InnoDB, or if its rows may repeat, ALTER TABLE ... COMMENT 'needs no rollback'"
+            }
             ScriptFault::InTransaction => {
                 "the connection is inside a transaction; commit or roll back first, or use within"
             }
             ScriptFault::NoTransaction => "the SQL function must run in an open transaction at the registered database",
             ScriptFault::OwnCommit => {
-                "the database has refused that the program ends the transaction; leave commit and rollback to \
-                 Handfast, or use within in place of join"
+                "the database has refused a statement that would end the transaction; leave commit and rollback to \
+                 Handfast, and at MariaDB and MySQL run DDL outside of it"
             }
-            ScriptFault::LateIsolation => "name the isolation level as an option of join",
+            ScriptFault::LateIsolation => {
+                "name the isolation level as an option of join, or under within where the transaction begins"
+            }
+            ScriptFault::LateLock => {
+                "at REPEATABLE READ the snapshot begins at the join, so a later LOCK TABLE does not make reads current; \
+                 use READ COMMITTED or SERIALIZABLE"
+            }
+            ScriptFault::OwnLock => {
+                "a transaction has the file's write lock until it ends, so its handler must write through the same \
+                 connection, and not through another"
+            }
             ScriptFault::Ended => {
-                "the transaction was ended by the program, its pool or its ORM, or by a deadlock that was caught. \
-                 Committed rows stay, nothing was sent, and any received messages are dead-lettered; leave commit and \
-                 rollback to Handfast, or use within in place of join"
+                "the transaction was ended by the program, its pool or its ORM, by DDL, or by a deadlock that was \
+                 caught. Committed rows stay, nothing was sent, and any received messages are dead-lettered; leave \
+                 commit and rollback to Handfast"
             }
             ScriptFault::RolledBack => {
                 "the database has rolled the transaction back, as after a deadlock that the program has caught; do the \
@@ -181,7 +215,8 @@ impl ScriptFault {
                  savepoint"
             }
             ScriptFault::MadeReadOnly => {
-                "the program has made the transaction read-only, or has ended it; do not use READ ONLY"
+                "the connection refuses writes, because the program or a deadlock that it has caught has ended the \
+                 transaction, or because the program has used READ ONLY"
             }
             ScriptFault::StillRunning => "a statement is still running; fetch all of its rows inside the transaction",
             ScriptFault::RowsRemain => {

@@ -108,9 +108,8 @@ async fn enlist_database(
         Some(sql) => Ok(sql),
         None => in_use.transaction().opening_sql(name.as_str(), limit).await,
     };
-    let probe = in_use.transaction().probe_sql().to_owned();
-    let outage_errors = Some(in_use.transaction().outage_errors().to_vec());
-    let v1::Script { settings, undo, roll_back, abort, .. } = in_use.transaction().within_script();
+    let v1::Enlisted { probe, outage_errors, script, .. } = in_use.transaction().enlisted();
+    let v1::Script { settings, undo, roll_back, abort, .. } = *script.unwrap_or_default();
     match &opening {
         Ok(sql) => in_use.put_back_enlisted(name, sql.clone()),
         // The program repeats its database's transaction, and would repeat its sends with it.
@@ -121,7 +120,7 @@ async fn enlist_database(
         branch: None,
         sql: Some(opening?),
         probe: Some(probe),
-        outage_errors,
+        outage_errors: Some(outage_errors),
         settings,
         undo,
         roll_back,
@@ -150,7 +149,8 @@ pub async fn prepare(
     let was_prepared = transaction.is_prepared();
     let closing = match transaction.closing_sql().await {
         Ok(sql) => {
-            Ok(transaction.absence_sql().into_iter().chain(sql).chain(transaction.within_script().commit).collect())
+            let unguard = transaction.enlisted().script.unwrap_or_default().commit;
+            Ok(transaction.absence_sql().into_iter().chain(sql).chain(unguard).collect())
         }
         Err(WithinError::Request(error)) if error.code() == Some(RefusalCode::MarkerAbsent) => Err(error.into()),
         // An absent marker comes before every other reason (P129).

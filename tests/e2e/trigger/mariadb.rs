@@ -106,6 +106,26 @@ fn a_missing_mysql_lock_wait_privilege_is_reported() {
     assert_eq!(told, [false, is_mysql]);
 }
 
+/// The queue would count an outage that repeats while other messages commit (P133).
+#[test]
+fn p191_a_conflict_of_a_trigger_counts_nothing() {
+    let (server, database) = (with_queues("1"), MariadbServer::start(&[]).unwrap());
+    let schema = "create table booking (id int);
+delimiter //
+        create procedure book(n int) if n = 1 and (select count(*) from booking) < 9
+        then signal sqlstate 'HY000' set mysql_errno = 1020; else insert into booking values (n); end if//";
+    database.sql(schema).unwrap();
+    server.run(&["resource", "add", "ledger", "--database", &database.url()]).done();
+    server.run_line("queue set orders --order key --max-abandoned 1").done();
+    let orders = String::from_iter((1..=10).map(|id| format!("{{\"id\": {id}}}\n")));
+    server.run_with(&["send", "orders", "--lines"], orders.as_bytes()).ok();
+    super::run(&server, &["call book(:id)"]);
+    assert_eq!(
+        (database.sql("select count(*) from booking").unwrap().as_str(), dead_letters(&server).len()),
+        ("10", 0)
+    );
+}
+
 #[test]
 fn p229_messages_wait_while_a_table_cannot_roll_back() {
     let (mut server, database) = (with_queues("1"), MariadbServer::start(&[]).unwrap());

@@ -101,17 +101,22 @@ fn p22_a_statement_that_mariadb_refuses_only_when_it_runs_stops_the_trigger() {
 }
 
 #[test]
-fn p48_a_procedure_that_commits_at_mariadb_stores_its_rows_once() {
+fn p242_a_procedure_cannot_commit_at_mariadb_and_stores_its_rows_once_at_mysql() {
     let (server, database) = (with_queues("2"), MariadbServer::start(&[]).unwrap());
     database.sql("create table sale (id int); create procedure finish() commit").unwrap();
     server.run(&["resource", "add", "ledger", "--database", &database.url()]).done();
     let stopped = run(&server, &["insert into sale values (:id)", "call finish()"]);
-    assert!(stopped.refused(1).contains("has ended the transaction"), "{}", stopped.stderr);
+    let is_mysql = std::env::var_os("HANDFAST_MYSQL").is_some();
+    let (error, lost) = if is_mysql { ("has ended the transaction", 2) } else { ("must not end the transaction", 0) };
+    assert!(stopped.refused(1).contains(error), "{}", stopped.stderr);
     for _ in 0..2 {
         server.run(&["trigger", "run", "trigger.toml", "--until-empty"]);
     }
     assert_eq!(database.sql("select id from sale group by id having count(*) > 1").unwrap(), "");
-    assert_eq!(dead_letters(&server).len(), 2);
+    assert_eq!(
+        (database.sql("select id from sale").unwrap().is_empty(), dead_letters(&server).len()),
+        (!is_mysql, lost)
+    );
 }
 
 #[test]

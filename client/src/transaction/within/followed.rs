@@ -28,15 +28,15 @@ impl Transaction {
             let text = format!("{name} and {} cannot both commit without --two-phase", other.resource);
             return Err(invalid(text).into());
         }
-        self.enter_within().map_err(EnlistError::RollbackOnly)?;
-        let enlisted = self.enlist_within(name, Some(self.time_left())).await;
-        self.own.leave();
-        let enlisted = enlisted.inspect_err(|error| self.own.has_met_outage |= error.is_retryable())?;
-        let read = Enlisted::try_from(enlisted.clone());
+        let enlisted =
+            self.enlist_within(name.clone(), Some(self.time_left())).await.map_err(EnlistError::RollbackOnly)?;
+        let opening = enlisted.inspect_err(|_| self.within = None)?;
+        // The application cannot skip the prepare.
+        self.within.iter_mut().for_each(|within| within.needs_prepare = false);
+        let read = Enlisted::try_from(self.enlisted());
         let Enlisted { resource, script, .. } = read.map_err(|malformed| self.own.session.unreadable(malformed))?;
         let (script, errors) = (script.unwrap_or_default(), self.script_errors.clone());
         let scripted = Scripted { resource, script, errors, is_followed: true };
-        let opening = self.note_within(name.clone(), Ok(enlisted), false)?;
         self.own.enter(JOINING).map_err(EnlistError::RollbackOnly)?;
         let (resource, within) = (name.clone(), self.own.patience());
         let mut branch = match timeout(within, begin).await {
@@ -83,8 +83,7 @@ impl Transaction {
                 error.into()
             }
         };
-        let (in_doubt, is_prepared, text) = (self.in_doubt(), self.is_prepared(), with_causes(&*error));
-        let text = if self.hides_errors { handfast_db::code_only(&text) } else { text };
+        let (in_doubt, is_prepared, text) = (self.in_doubt(), self.is_prepared(), self.shown(&with_causes(&*error)));
         let blame = if self.counts_attempts {
             self.abandon_at(&*error, None).await.map(|blame| blame.kind)
         } else {
@@ -112,5 +111,5 @@ impl Transaction {
 }
 
 fn execute<'a>(branch: &'a mut JoinedBranch, sql: &'a str) -> BoxFuture<'a, HandlerResult> {
-    Box::pin(branch.execute(sql))
+    Box::pin(async { branch.execute_all(&[sql.to_owned()], false).await })
 }

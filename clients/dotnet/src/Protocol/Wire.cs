@@ -234,6 +234,7 @@ internal static class Wire
         public const MessageField Anchor = (MessageField)5;
         public const FlagField Script = (FlagField)6;
         public const NumberField LimitMs = (NumberField)7;
+        public const FlagField EndsSession = (FlagField)8;
     }
 
     internal static class Resource

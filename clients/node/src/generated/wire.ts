@@ -215,6 +215,7 @@ export interface Enlist {
   anchor?: Anchor;
   script: boolean;
   limitMs: number;
+  endsSession: boolean;
 }
 
 export interface Resource {
@@ -1117,6 +1118,7 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [5, "anchor", "Anchor", "optional"],
     [6, "script", "boolean", "plain"],
     [7, "limitMs", "number", "plain"],
+    [8, "endsSession", "boolean", "plain"],
   ],
   Resource: [
     [1, "name", "string", "plain"],

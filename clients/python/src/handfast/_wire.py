@@ -331,6 +331,7 @@ class Enlist(Ask):
     anchor: Anchor | None = protobuf.optional(5, Anchor)
     script: bool = protobuf.plain(6, bool)
     limit_ms: int = protobuf.plain(7, int)
+    ends_session: bool = protobuf.plain(8, bool)
 
 
 @dataclasses.dataclass

@@ -24,8 +24,10 @@ use super::end::DoneBranch;
 use super::pool::MysqlPool;
 use super::prepare::prepare;
 use crate::connect::mysql_text;
-use crate::fault::{StatementStage, blame_of_mysql, has_ended, is_read_only, of_mysql};
+use crate::fault::{StatementStage, blame_of_mysql, has_ended, is_conflict, is_read_only, of_mysql};
 use crate::values;
+
+const REFUSED_IN_XA: u16 = 1399;
 
 /// The error of a statement. After any variant but the first two, the transaction can only be rolled back.
 #[derive(Debug, thiserror::Error)]
@@ -37,8 +39,8 @@ pub enum MysqlStatementError {
     RollbackOnly(RollbackCause),
     #[error("{resource}: {}", mysql_text(cause))]
     Database { resource: ResourceName, cause: Error },
-    /// A statement ended the transaction, for example with a COMMIT in a procedure. The earlier work was not rolled
-    /// back, so the received messages become dead letters.
+    /// A statement ended the transaction, as a procedure's COMMIT does at MySQL or Galera. The earlier work was not
+    /// rolled back, so the received messages become dead letters.
     #[error("{resource}: the statement has ended the transaction, and the work done before it was not rolled back")]
     Ended { resource: ResourceName },
 }
@@ -50,6 +52,18 @@ impl MysqlStatementError {
             MysqlStatementError::Database { cause, .. } => mysql_text(cause),
             error => error.to_string(),
         }
+    }
+
+    fn stopped(&self, index: Option<usize>, fault: Fault) -> Stopped {
+        let is_conflict = matches!(self, MysqlStatementError::Database { cause, .. } if is_conflict(cause));
+        let has_ended = matches!(self, MysqlStatementError::Ended { .. });
+        let advice = match self {
+            MysqlStatementError::Database { cause: Error::Server(error), .. } if error.code == REFUSED_IN_XA => {
+                "; a procedure must not end the transaction"
+            }
+            _ => "",
+        };
+        Stopped { index, fault, error: self.words() + advice, has_ended, is_conflict }
     }
 
     /// Whether this error counts against the messages that the transaction received.
@@ -158,7 +172,7 @@ impl MysqlBranch {
         };
         let done = done.await;
         let is_ended = match &done {
-            // No statement can commit an XA transaction, and the prepare fails if it has rolled back.
+            // No statement can commit an XA transaction, and its end fails if it has rolled back.
             _ if connection.xid().is_some() => false,
             Ok(_) if nature == Nature::Rows => !is_in_transaction(&connection.conn),
             Err(error) if is_read_only(error) => true,
@@ -287,7 +301,7 @@ impl DatabaseBranch for MysqlBranch {
     async fn finish(mut self: Box<Self>, id: GlobalId, is_early: bool) -> Result<Finished, BranchFailure> {
         let pool = Arc::clone(&self.pool);
         let begins_within = self.is_due.then(|| self.until.saturating_duration_since(Instant::now()));
-        if self.connection().xid().is_some() {
+        if !self.resource().kind.is_last_resource() {
             prepare(self.take_connection(), &pool, id, begins_within, &self.probes).await?;
             return Ok(Finished::Prepared);
         }

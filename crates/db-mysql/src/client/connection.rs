@@ -7,6 +7,7 @@ use std::time::Duration;
 use handfast_db::limits::{
     DATABASE_COMMIT_WITHIN, DATABASE_CONNECT_WITHIN, FILED_USER_AGE_MAX, PIPELINE_BYTES_MAX, STATEMENTS_KEPT_MAX,
 };
+use handfast_db::script::ScriptFault;
 use handfast_db::{Bound, Buffers, Idle, JoinError, Secrets};
 use handfast_protocol::{GlobalId, Resource, marker};
 use mysql_async::consts::StatusFlags;
@@ -19,7 +20,8 @@ use super::column_types::ColumnTypes;
 use super::pipeline::NamedStatements;
 use super::pool::IncompleteRollbacks;
 use crate::address::MysqlAddress;
-use crate::connect::{ConnectError, connect, is_mariadb};
+use crate::connect::{ConnectError, connect, is_mariadb, is_multi_primary};
+use crate::fault::has_ended;
 use crate::limits::{IDLE_AGE_MAX, KILL_CONNECTIONS_MAX};
 use crate::run::{Run, run};
 use crate::values;
@@ -48,7 +50,10 @@ pub struct MysqlConnection {
     pub named: NamedStatements,
     /// Distinguishes this server from others behind the same address.
     node: String,
-    /// At a two-phase resource, the xid of the transaction that uses the connection, as SQL.
+    is_mariadb: bool,
+    /// Its transactions use XA, for two phases, or so that a procedure cannot commit (P242).
+    uses_xa: bool,
+    /// The xid of the open transaction as SQL, if that is an XA transaction.
     xid: Option<String>,
     /// The transaction that uses the connection, and where its rollback is noted if rows remain.
     user: Option<(GlobalId, IncompleteRollbacks)>,
@@ -136,6 +141,8 @@ impl MysqlConnection {
             column_types: ColumnTypes::default(),
             named: NamedStatements::default(),
             node: String::new(),
+            is_mariadb: false,
+            uses_xa: false,
             xid: None,
             user: None,
         }
@@ -181,15 +188,20 @@ impl MysqlConnection {
                 return Err(JoinError::Database("two-phase commit needs xa_detach_on_prepare = ON".into()));
             }
         }
+        if self.lent.is_some() || self.reused_until.is_some() {
+            // The server's own check may not see the tables of this user.
+            self.run(&format!("SET {}", script::check_engines())).await.result.map_err(database)?;
+        }
+        self.is_mariadb = is_mariadb(&mut self.conn).await.map_err(database)?;
+        self.uses_xa = !self.resource.kind.is_last_resource()
+            || self.is_mariadb && !is_multi_primary(&mut self.conn).await.map_err(database)?;
         (self.packet_max, self.node) = (packet_max, node);
         Ok(())
     }
 
-    /// Gives the connection to a transaction. An XA transaction needs its xid when it begins.
+    /// Gives the connection to a transaction, which has not begun, or has begun in a pipeline.
     pub(super) fn assign(&mut self, id: GlobalId, incomplete: &IncompleteRollbacks) {
-        self.user = Some((id, incomplete.clone()));
-        let Resource { kind, name, .. } = &*self.resource;
-        self.xid = (!kind.is_last_resource()).then(|| own_sql::xid(&id.branch(name.bqual())));
+        (self.user, self.xid) = (Some((id, incomplete.clone())), None);
     }
 
     pub fn xid(&self) -> Option<&str> {
@@ -198,7 +210,8 @@ impl MysqlConnection {
 
     /// Begins a transaction that has this long. At least `checks` calls of [`Self::check`] are conclusive.
     pub async fn begin(&mut self, left: Duration, checks: usize) -> Result<(), Error> {
-        self.spares = checks;
+        let branch = self.user.as_ref().filter(|_| self.uses_xa).map(|(id, _)| id.branch(self.resource.name.bqual()));
+        (self.spares, self.xid) = (checks, branch.as_ref().map(own_sql::xid));
         self.run(&own_sql::begin(left, checks, self.xid())).await.result
     }
 
@@ -217,6 +230,11 @@ impl MysqlConnection {
             }
             run => run.result,
         }
+    }
+
+    /// Whether a check has failed because a statement has ended the transaction. None can commit an XA transaction.
+    pub fn may_have_stored(&self, error: &Error) -> bool {
+        self.xid.is_none() && has_ended(error)
     }
 
     pub async fn run(&mut self, sql: &str) -> Run {
@@ -274,8 +292,8 @@ impl MysqlConnection {
         let was_incomplete = self.warns_of_incomplete_rollback().await?;
         self.send_rollback().await?;
         if was_incomplete || (self.conn.get_warnings() > 0 && self.warns_of_incomplete_rollback().await?) {
-            let query = format!("SELECT {}", script::may_repeat_rows(is_mariadb(&mut self.conn).await?));
-            if self.conn.query_first(query).await? != Some(true) {
+            let checked = self.run(&script::check_remains("", self.is_mariadb)).await.result;
+            if checked.is_err_and(|error| error.to_string().contains(ScriptFault::RowsRemain.word())) {
                 self.user.iter().for_each(|(id, incomplete)| incomplete.insert(*id));
             }
         }

@@ -18,11 +18,11 @@ use tokio::time::timeout;
 use super::connection::MysqlConnection;
 use super::pool::MysqlPool;
 use crate::connect::mysql_text;
-use crate::fault::{has_ended, is_of_connection};
+use crate::fault::is_of_connection;
 use crate::run::Run;
 use crate::{codes, own_sql};
 
-/// The place of the marker row's statement in the last message, and of the commit.
+/// The place of the marker row's statement in the last message, and of the commit, unless `XA END` precedes it.
 pub(super) const MARK: usize = 2;
 pub(super) const COMMIT: usize = 3;
 
@@ -57,8 +57,9 @@ impl DoneBranch {
             Ok(Ok(())) => return Ok(DoneBranch { connection, pool, id }),
             Ok(Err(error)) => {
                 // Nothing is in doubt, so a lent connection can go back to the application.
+                let is_ended = connection.may_have_stored(&error);
                 drop(connection.roll_back().await);
-                if has_ended(&error) {
+                if is_ended {
                     return Err(of_ended(&resource, &error));
                 }
                 mysql_text(&error)
@@ -70,11 +71,11 @@ impl DoneBranch {
 
     async fn decide(mut self) -> Decision {
         let (outcome, gtrid) = (self.connection.resource().table(OUTCOME_TABLE), self.id.to_gtrid().to_string());
-        let sql = own_sql::commit(&outcome, &gtrid);
+        let sql = own_sql::commit(&outcome, &gtrid, self.connection.xid());
         let Ok(ended) = timeout(DATABASE_COMMIT_WITHIN, self.connection.run(&sql)).await else {
             return Decision::Uncertain { error: None };
         };
-        let verdict = Verdict::of(&ended);
+        let verdict = Verdict::of(&ended, COMMIT + usize::from(self.connection.xid().is_some()));
         match (verdict, ended.result) {
             (Verdict::Committed, _) => {
                 self.pool.idle.put_if(self.connection.end().await);
@@ -83,8 +84,9 @@ impl DoneBranch {
             (Verdict::Taken, _) => self.read_outcome(&own_sql::read_outcome(&outcome, &gtrid)).await,
             (Verdict::RolledBack, Err(error)) => {
                 let resource = Arc::clone(self.connection.resource());
+                let is_ended = self.connection.may_have_stored(&error);
                 drop(self.connection.roll_back().await);
-                Decision::RolledBack(match has_ended(&error) {
+                Decision::RolledBack(match is_ended {
                     true => of_ended(&resource, &error),
                     false => BranchFailure::of_commit(&resource, mysql_text(&error), Fault::World),
                 })
@@ -156,15 +158,16 @@ enum Verdict {
 }
 
 impl Verdict {
-    fn of(Run { answered, result, .. }: &Run) -> Verdict {
+    /// `commit` is the place of that statement.
+    fn of(Run { answered, result, .. }: &Run, commit: usize) -> Verdict {
         match result {
-            Ok(()) if *answered == COMMIT + 1 => Verdict::Committed,
+            Ok(()) if *answered == commit + 1 => Verdict::Committed,
             Ok(()) => Verdict::Uncertain,
             Err(error) if is_of_connection(error) => Verdict::Uncertain,
             Err(Error::Server(db_error)) if *answered == MARK && codes::TAKEN.contains(&db_error.code) => {
                 Verdict::Taken
             }
-            Err(_) if *answered < COMMIT => Verdict::RolledBack,
+            Err(_) if *answered < commit => Verdict::RolledBack,
             Err(Error::Server(db_error)) if codes::ROLLED_BACK.contains(&db_error.code) => Verdict::RolledBack,
             Err(_) => Verdict::Uncertain,
         }
@@ -192,9 +195,9 @@ mod tests {
         for (answered, code, verdict) in table {
             let error = ServerError { code, message: String::new(), state: String::new() };
             let run = Run { answered, row: None, result: Err(error.into()) };
-            assert_eq!(Verdict::of(&run), verdict, "{answered} {code}");
+            assert_eq!(Verdict::of(&run, COMMIT), verdict, "{answered} {code}");
         }
         let run = |answered| Run { answered, row: None, result: Ok(()) };
-        assert_eq!([run(4), run(3)].map(|run| Verdict::of(&run)), [Verdict::Committed, Verdict::Uncertain]);
+        assert_eq!([run(4), run(3)].map(|run| Verdict::of(&run, COMMIT)), [Verdict::Committed, Verdict::Uncertain]);
     }
 }

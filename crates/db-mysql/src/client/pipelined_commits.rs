@@ -50,7 +50,7 @@ impl Commits {
             let executions: Option<Vec<_>> = work.iter().map(|bound| connection.execution(bound)).collect();
             let Some(mut parts) = executions else { break };
             parts.insert(0, begin.clone());
-            parts.push(own_sql::commit(&outcome, &id.to_gtrid().to_string()));
+            parts.push(own_sql::commit(&outcome, &id.to_gtrid().to_string(), None));
             let whole = parts.join(";");
             if commits.sql.len() + whole.len() > connection.pipeline_bytes_max() {
                 break;

@@ -6,6 +6,7 @@ use handfast_protocol::{DefaultDatabaseCheck, Resource};
 
 use super::early::{fail_if, failure_if, lacks_server};
 use crate::address::MysqlAddress;
+use crate::script::error_of_use;
 use crate::tables::unquoted;
 
 /// The check of a joined database, which follows the application's work.
@@ -15,13 +16,13 @@ pub fn check_sql(check: &DefaultDatabaseCheck) -> String {
 
 fn assignment(DefaultDatabaseCheck { id, resource }: &DefaultDatabaseCheck) -> String {
     let error = format!("concat({}, ' at {}, namely ', DATABASE())", copy_error(*id), resource.name);
-    failure_if(&is_elsewhere(resource), &error)
+    failure_if(&is_elsewhere(resource), &error_of_use(&error))
 }
 
 pub fn check_within(check: &DefaultDatabaseCheck, sql: &mut WithinSql) {
-    // An application that ignores the error must not commit a marker row. A worker's guards save the round trip.
-    match sql.opening.iter_mut().find(|statement| statement.contains("autocommit = 0")) {
-        Some(guards) => *guards += &format!(", {}", assignment(check)),
+    // An application that ignores the error must not commit a marker row. The other checks save the round trip.
+    match sql.opening.iter_mut().find(|statement| statement.starts_with("SET ")) {
+        Some(checks) => *checks += &format!(", {}", assignment(check)),
         None => sql.opening.insert(0, check_sql(check)),
     }
     // A client rejects its messages if the closing SQL fails, and the probe works (P129).

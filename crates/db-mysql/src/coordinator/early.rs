@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use handfast_db::script::{Guard, statements};
+use handfast_db::script::{Guard, ScriptFault, statements};
 use handfast_db::{AnchorSql, WithinCaller, WithinSql, copy_error, insert_marker, marker_states, presence_key};
 use handfast_protocol::{GlobalId, MarkerState, Resource};
 use mysql_async::prelude::Queryable;
@@ -12,18 +12,27 @@ use super::session::Session;
 use crate::script;
 use crate::tables::Tables;
 
-/// Outside a transaction, the savepoint is gone before its release, so the marker is not inserted. An anchored call
-/// does without: it may run beside other code of the application, whose later savepoints the release would drop.
+/// The marker is not inserted outside of a transaction. An anchored call has no checks: it receives no message that
+/// could repeat, and may run beside other code of the application, whose later savepoints a release would drop.
 pub fn within_sql(resource: &Resource, id: GlobalId, caller: WithinCaller) -> WithinSql {
     let tables = Tables::of(resource);
     let gtrid = format!("X'{}'", id.to_gtrid());
     let mut sql = WithinSql { probe: probe(resource, id), ..WithinSql::default() };
-    if caller.anchor().is_none() {
-        sql.opening = statements(["SAVEPOINT handfast", "RELEASE SAVEPOINT handfast"]);
-    }
-    if let Some(Guard { time_left, instance }) = caller.guard() {
-        sql.opening.push(format!("SET {}", script::guards(&time_left.as_millis().to_string(), instance)));
-        sql.script = script::within(instance);
+    if let WithinCaller::Program(instance) | WithinCaller::Worker(Guard { instance, .. }) = caller {
+        let mut assignments = Vec::new();
+        if instance.is_mariadb {
+            assignments
+                .push(script::raise_unless("(@@in_transaction OR NOT @@autocommit)", ScriptFault::NoTransaction));
+        } else {
+            // MySQL has no such variable. Outside of a transaction, the savepoint is gone before its release.
+            sql.opening = statements(["SAVEPOINT handfast", "RELEASE SAVEPOINT handfast"]);
+        }
+        if let Some(Guard { time_left, .. }) = caller.guard() {
+            assignments.push(script::guards(&time_left.as_millis().to_string(), instance));
+            sql.script = script::within(instance);
+        }
+        assignments.push(script::check_engines());
+        sql.opening.push(format!("SET {}", assignments.join(", ")));
     }
     sql.script.abort = statements([script::ABORT]);
     sql.opening.push(insert_marker((&tables.outcome, &tables.resource), resource, &gtrid, "", None));

@@ -15,11 +15,9 @@ use crate::tables::quoted;
 /// The comment of a table that transactions only read, or whose rows may repeat.
 pub const EXEMPTING_COMMENT: &str = "needs no rollback";
 
-/// The explicit limits override the server's `sql_select_limit`.
-const OTHER_DATABASES: &str = "\
-    SELECT schema_name FROM information_schema.schemata \
-    WHERE schema_name NOT IN (DATABASE(), 'mysql', 'sys', 'information_schema', 'performance_schema') LIMIT 4294967295";
+pub const SYSTEM_DATABASES: &str = "'mysql', 'sys', 'information_schema', 'performance_schema'";
 
+/// The explicit limits override the server's `sql_select_limit`.
 const NONTRANSACTIONAL: &str = "\
     SELECT table_name, table_comment FROM information_schema.tables \
     WHERE table_schema = ? AND table_type IN ('BASE TABLE', 'SYSTEM VERSIONED') \
@@ -41,7 +39,11 @@ impl Engines {
     pub async fn check(&self, session: &mut Session, within: Duration) -> Result<(), Failure> {
         let own: Option<String> = session.conn.query_first("SELECT COALESCE(DATABASE(), '')").await?;
         check_database(session, &own.unwrap_or_default()).await?;
-        let mut others: Vec<String> = session.conn.query(OTHER_DATABASES).await?;
+        let others = format!(
+            "SELECT schema_name FROM information_schema.schemata \
+             WHERE schema_name NOT IN (DATABASE(), {SYSTEM_DATABASES}) LIMIT 4294967295"
+        );
+        let mut others: Vec<String> = session.conn.query(others).await?;
         others.sort_unstable();
         let resumes_at = || self.resumes_at.lock().unwrap_or_else(PoisonError::into_inner);
         let searched = others.partition_point(|database| *database < *resumes_at());

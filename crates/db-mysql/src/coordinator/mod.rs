@@ -21,7 +21,7 @@ pub use branch_status::{branch_status, prepared_branches};
 pub use default_database::{check_sql, check_within};
 pub use driver::MysqlDriver;
 pub use early::{anchor_sql, failure_if, probe, within_sql};
-pub use engines::EXEMPTING_COMMENT;
+pub use engines::{EXEMPTING_COMMENT, SYSTEM_DATABASES};
 pub use enum_columns::enum_columns;
 pub use examination::examine;
 pub use installation::{install, repair};

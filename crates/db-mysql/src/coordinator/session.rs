@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use super::failure::{Failure, NO_TABLE};
 use crate::address::MysqlAddress;
-use crate::connect::connect;
+use crate::connect::{connect, is_multi_primary};
 use crate::run::{Run, run};
 use crate::script;
 use crate::tables::Tables;
@@ -64,14 +64,7 @@ impl Session {
     pub async fn instance(&mut self) -> Result<Instance, Failure> {
         let read = "SELECT VERSION() LIKE '%MariaDB%', @@max_allowed_packet";
         let (is_mariadb, statement_bytes_max) = self.conn.query_first(read).await?.unwrap_or_default();
-        Ok(Instance { is_mariadb, is_multi_primary: self.is_multi_primary().await?, statement_bytes_max })
-    }
-
-    /// Whether this is a node of Galera, or of Group Replication with several primaries.
-    pub async fn is_multi_primary(&mut self) -> Result<bool, Failure> {
-        let find = "SHOW GLOBAL VARIABLES WHERE Variable_name = 'wsrep_on' AND Value = 'ON' \
-                    OR Variable_name = 'group_replication_single_primary_mode' AND Value = 'OFF'";
-        Ok(self.conn.query_first::<(String, String), _>(find).await?.is_some())
+        Ok(Instance { is_mariadb, is_multi_primary: is_multi_primary(&mut self.conn).await?, statement_bytes_max })
     }
 
     /// The id that the database has, if it has one.

@@ -94,9 +94,10 @@ async fn p11_the_row_commits_with_the_work_or_not_at_all() {
     assert_eq!(world.bookings().await, "1\t9.90\ta");
 }
 
+/// MariaDB even refuses each of these procedures (P242).
 #[tokio::test]
 async fn p48_a_transaction_that_is_not_the_one_that_was_begun_does_not_commit() {
-    let world = World::new(&[]).await;
+    let (world, is_mysql) = (World::new(&[]).await, std::env::var_os("HANDFAST_MYSQL").is_some());
     let procedures = [
         "CREATE PROCEDURE commits() BEGIN INSERT INTO booking VALUES (1, 1, 'stays'); COMMIT; END",
         // This has the same effect as a deadlock whose error a procedure handles.
@@ -111,10 +112,10 @@ async fn p48_a_transaction_that_is_not_the_one_that_was_begun_does_not_commit() 
         branch.exec_drop("insert into booking values (2, 2, 'lost')", ()).await.unwrap();
         branch.exec_drop("delete from booking where id = 2", ()).await.unwrap();
         let ended = branch.exec_drop(procedure, ()).await;
-        assert!(matches!(ended, Err(MysqlStatementError::Ended { .. })), "{ended:?}");
+        assert_eq!(matches!(ended, Err(MysqlStatementError::Ended { .. })), is_mysql, "{ended:?}");
         assert_eq!(branch.fault(), Some(Fault::Statement));
         branch.roll_back().await;
-        assert_eq!(world.bookings().await, "1\t1.00\tstays");
+        assert_eq!(world.bookings().await, if is_mysql { "1\t1.00\tstays" } else { "" });
     }
 }
 

@@ -1,7 +1,8 @@
 //! Tests the coordinator's driver against a real MariaDB server.
 
 use handfast_db::conformance::{self, Client};
-use handfast_db::{Database, Target};
+use handfast_db::script::Instance;
+use handfast_db::{Database, Target, WithinCaller};
 use handfast_db_mysql::Mysql;
 use handfast_protocol::{
     CallFailed, DefaultDatabaseCheck, GlobalId, Outcome, PasswordPolicy, ResourceKind, ResourceName, ResourceRequest,
@@ -78,7 +79,7 @@ async fn p161_only_the_registered_database_and_declared_tenants_pass() {
     let driver = Mysql.driver(&resource, &secrets(), 1);
     driver.call(ResourceRequest::Scan { coordinator: IDENTITY.coordinator }).await.unwrap();
     let id = GlobalId { coordinator: IDENTITY.coordinator, incarnation: IDENTITY.incarnation, epoch: 5, sequence: 7 };
-    let mut within = Mysql.within_sql(&resource, id, 1, handfast_db::WithinCaller::Program);
+    let mut within = Mysql.within_sql(&resource, id, 1, WithinCaller::Program(Instance::default()));
     let check = DefaultDatabaseCheck { id, resource };
     Mysql.add_default_database_check(&check, &mut within);
 
@@ -100,7 +101,8 @@ async fn p161_the_probe_needs_no_session_of_the_pool() {
     let server = MariadbServer::start(&[]).unwrap();
     let resource = add(&server.url()).await;
     let id = GlobalId { coordinator: IDENTITY.coordinator, incarnation: IDENTITY.incarnation, epoch: 5, sequence: 7 };
-    let probe = format!("USE shop; {}", Mysql.within_sql(&resource, id, 1, handfast_db::WithinCaller::Program).probe);
+    let probe =
+        format!("USE shop; {}", Mysql.within_sql(&resource, id, 1, WithinCaller::Program(Instance::default())).probe);
     server.sql(&probe).unwrap_err();
     let driver = Mysql.driver(&resource, &secrets(), 1);
     driver.call(ResourceRequest::Attach { identity: IDENTITY, adopt: false }).await.unwrap();

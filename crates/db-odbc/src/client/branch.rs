@@ -86,7 +86,7 @@ impl OdbcBranch {
         let (cause, blame) =
             (RollbackCause::RowsMayBeStored { reason: error.to_owned() }, Blame::Reject { error: error.to_owned() });
         self.failure = Some(BranchFailure { cause, blame, refused: None });
-        Stopped { index: Some(index), fault, error: error.to_owned(), has_ended: true }
+        Stopped { has_ended: true, ..Stopped::new(Some(index), fault, error.to_owned()) }
     }
 
     /// Returns the result of the last statement.

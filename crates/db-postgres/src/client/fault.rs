@@ -26,7 +26,7 @@ const FEATURE_NOT_SUPPORTED: &str = "0A000";
 const UNDEFINED_OBJECT: &str = "42704";
 
 /// A serialization failure and a deadlock.
-const CONFLICTS: [&str; 2] = ["40001", "40P01"];
+pub const CONFLICTS: [&str; 2] = ["40001", "40P01"];
 
 const INSUFFICIENT_PRIVILEGE: &str = "42501";
 

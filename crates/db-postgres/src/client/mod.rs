@@ -16,6 +16,6 @@ mod type_checks;
 
 pub use branch::{PostgresBranch, PostgresStatementError};
 pub use connection::PostgresConnection;
-pub use fault::{blame_of, classify, postgres_text};
+pub use fault::{classify, postgres_text};
 pub use pipeline::{Pipeline, PipelineClient};
 pub use pool::{LentClient, PostgresPool};

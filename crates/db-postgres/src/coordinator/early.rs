@@ -12,9 +12,12 @@ use tokio_postgres::types::Type;
 use super::failure::Failure;
 use super::session::{Session, expect_resource, read_resource_id};
 use super::tables::Tables;
-use crate::script::{abort, time_limits};
+use crate::script::{abort, guard, time_limits};
 
 const ANCHOR: &str = "handfast_anchor_";
+
+/// The error of the guard, which only the closing SQL removes.
+const REFUSAL: &str = "commit before Handfast has prepared, commit only after within";
 
 /// An anchor serves as the guard (P137).
 pub fn within_sql(resource: &Resource, id: GlobalId, number: u32, caller: WithinCaller) -> WithinSql {
@@ -31,7 +34,8 @@ pub fn within_sql(resource: &Resource, id: GlobalId, number: u32, caller: Within
         also += &format!(" AND {} IS NOT NULL", time_limits(&time_left.as_millis().to_string()));
     }
     let insert = insert_marker((&tables.outcome, &tables.resource), resource, &gtrid, &also, anchor.map(|_| &*find));
-    let opening = if anchor.is_some() { vec![insert] } else { vec![guard(&cursor), insert] };
+    let ends_session = caller.guard().is_some_and(|guard| guard.ends_session);
+    let opening = if anchor.is_some() { vec![insert] } else { vec![guard(&cursor, REFUSAL, ends_session), insert] };
     let closing = if anchor.is_some() { close_if_open(&cursor) } else { format!("CLOSE {cursor}") };
     let script = Script { abort: abort(), ..Script::default() };
     WithinSql { opening, closing: vec![closing], probe: probe(resource, id), needs_closing: false, script }
@@ -66,7 +70,7 @@ pub fn presence_lock(resource: &Resource) -> (u32, u32) {
 
 pub fn anchor_sql() -> AnchorSql {
     let cursor = format!("{ANCHOR}{{slot}}");
-    AnchorSql { set: guard(&cursor), unset: close_if_open(&cursor) }
+    AnchorSql { set: guard(&cursor, REFUSAL, false), unset: close_if_open(&cursor) }
 }
 
 /// A plain CLOSE would abort the connection's next transaction, if the anchor's own has ended meanwhile. The escape
@@ -89,14 +93,6 @@ pub async fn uptime(session: &Session) -> Result<Option<Duration>, Failure> {
                   WHERE NOT EXISTS (SELECT FROM pg_stat_activity WHERE datid IS NOT NULL AND backend_start < since)";
     let seconds = session.query_typed_opt(uptime, &[]).await?.map(|row| row.try_get(0)).transpose()?;
     Ok(seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()))
-}
-
-/// The guard is a cursor `WITH HOLD`, which a commit must evaluate and cannot. Only the closing SQL removes it.
-fn guard(cursor: &str) -> String {
-    format!(
-        "DECLARE {cursor} CURSOR WITH HOLD FOR \
-         SELECT pg_catalog.current_setting('commit before Handfast has prepared, commit only after within')"
-    )
 }
 
 /// FNV-1a, without the sign bit. A later version must derive the same key for the markers of this one.

@@ -10,6 +10,6 @@ mod thread;
 
 pub use branch::{SqliteBranch, SqliteRow, SqliteStatementError};
 pub use connection::SqliteConnection;
-pub use fault::{blame_of_sqlite, classify};
+pub use fault::classify;
 pub use pool::{LentConnection, SqlitePool};
 pub use thread::Source;

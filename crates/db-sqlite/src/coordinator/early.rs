@@ -13,7 +13,7 @@ use super::database_file::DatabaseFile;
 use super::failure::Failure;
 use super::tables::SELECT_OUTCOME;
 use crate::limits::{WRITER_AWAITED_FOR, WRITER_POLLED_EVERY};
-use crate::script::{GUARD, NO_CHECKPOINTS, UNGUARD};
+use crate::script::{FORGET_CREATION, GUARD, NO_CHECKPOINTS, UNGUARD};
 
 /// The prepare cannot tell whose write lock it meets, so the closing SQL fails if the marker is gone.
 pub fn within_sql(resource: &Resource, id: GlobalId, caller: WithinCaller) -> WithinSql {
@@ -23,6 +23,7 @@ pub fn within_sql(resource: &Resource, id: GlobalId, caller: WithinCaller) -> Wi
     let mut opening = vec![insert_marker((OUTCOME_TABLE, RESOURCE_TABLE), resource, &gtrid, "", find.as_deref())];
     let mut script = Script { settings: statements([NO_CHECKPOINTS]), ..Script::default() };
     if caller.guard().is_some() {
+        script.settings.extend(statements([GUARD[0], FORGET_CREATION]));
         opening.extend(statements(GUARD));
         script.commit = statements([UNGUARD]);
     }

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use handfast_db::conformance::{self, Client, Written};
-use handfast_db::{Database, read_outcome};
+use handfast_db::script::Instance;
+use handfast_db::{Database, WithinCaller, read_outcome};
 use handfast_db_odbc::{Connection, Odbc};
 use handfast_protocol::{
     GlobalId, MarkerState, Outcome, Resource, ResourceKind, ResourceRequest, ResourceResponse, Xid,
@@ -41,7 +42,7 @@ impl Client for Application {
     }
 
     async fn mark(&self, id: GlobalId) -> Written {
-        let opening = Odbc.within_sql(&self.resource, id, 1, handfast_db::WithinCaller::Program).opening;
+        let opening = Odbc.within_sql(&self.resource, id, 1, WithinCaller::Program(Instance::default())).opening;
         let result = self.work.lock().await.as_mut().unwrap().run_all(&opening).await;
         match result {
             Ok(()) => Written::Done,
@@ -113,7 +114,10 @@ impl Client for Application {
 
 async fn conforms(source: DataSource, dialect: Option<&str>, sees_open: bool) {
     let resource = install(&source, dialect).await.unwrap().resource;
-    assert_eq!(Odbc.within_sql(&resource, id(1), 1, handfast_db::WithinCaller::Program).needs_closing, !sees_open);
+    assert_eq!(
+        Odbc.within_sql(&resource, id(1), 1, WithinCaller::Program(Instance::default())).needs_closing,
+        !sees_open
+    );
     let left = connect(&source).await.column("SELECT gtrid FROM handfast_outcome").await.unwrap();
     assert_eq!(left, [""; 0], "the qualification deletes its rows");
     open_markers_delay_no_other(&source, &resource).await;

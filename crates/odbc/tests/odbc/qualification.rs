@@ -1,11 +1,12 @@
 //! Databases and dialects that must not be registered.
 
-use handfast_db::Database;
+use handfast_db::script::Instance;
+use handfast_db::{Database, WithinCaller};
 use handfast_db_odbc::{Dialect, Odbc};
 use handfast_test_odbc::{DataSource, Engine, POSTGRES_DIALECT};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::world::{ATTACH, connect, install, install_at, secrets, secrets_with};
+use crate::world::{ATTACH, connect, id, install, install_at, secrets, secrets_with};
 
 async fn refusal(source: &DataSource, dialect: Option<&str>) -> String {
     install(source, dialect).await.unwrap_err().to_string()
@@ -34,9 +35,20 @@ async fn a_table_without_a_primary_key_is_refused_also_later() {
 #[tokio::test]
 async fn myisam_is_refused() {
     let source = DataSource::mariadb(&["--default-storage-engine=MyISAM"]);
-    let refused = refusal(&source, None).await;
+    let refused = refusal(&source, Some("extends = 'generic'")).await;
     assert_has(&refused, "step 1 of the qualification");
     assert_has(&refused, "a marker row that is open was found stored");
+}
+
+#[tokio::test]
+async fn p229_a_table_of_mariadb_that_cannot_roll_back_is_refused_for_the_server_and_for_an_application() {
+    let source = DataSource::mariadb(&[]);
+    let resource = install(&source, None).await.unwrap().resource;
+    let mut connection = connect(&source).await;
+    connection.run("CREATE TABLE history (id int) ENGINE = MyISAM").await.unwrap();
+    assert_has(&refusal(&source, None).await, "shop.history cannot roll back");
+    let opening = Odbc.within_sql(&resource, id(1), 1, WithinCaller::Program(Instance::default())).opening;
+    assert_has(&connection.run_all(&opening).await.unwrap_err().to_string(), "shop.history cannot roll back");
 }
 
 #[tokio::test]

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use handfast_db::{Database, Driver, InstallError, Installed, Registration, Secrets};
+use handfast_db::script::Instance;
+use handfast_db::{Database, Driver, InstallError, Installed, Registration, Secrets, WithinCaller};
 use handfast_db_odbc::{Connection, Odbc, Source};
 use handfast_protocol::{
     CallFailed, CoordinatorId, GlobalId, Identity, Incarnation, MarkerState, PasswordPolicy, Resource, ResourceKind,
@@ -65,7 +66,10 @@ pub async fn connect(source: &DataSource) -> Connection {
 pub async fn open(source: &DataSource, resource: &Resource, id: GlobalId) -> Connection {
     let mut connection = connect(source).await;
     connection.set_autocommit(false).await.unwrap();
-    connection.run_all(&Odbc.within_sql(resource, id, 1, handfast_db::WithinCaller::Program).opening).await.unwrap();
+    connection
+        .run_all(&Odbc.within_sql(resource, id, 1, WithinCaller::Program(Instance::default())).opening)
+        .await
+        .unwrap();
     connection
 }
 

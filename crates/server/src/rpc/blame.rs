@@ -244,17 +244,21 @@ fn rank_class(class: ErrorClass, cause: &v1::DatabaseError, proposed: Kind) -> (
 fn rank_fault(fault: ScriptFault) -> (u8, Verdict) {
     let (rank, kind, is_retryable) = match fault {
         ScriptFault::Ended | ScriptFault::RowsRemain => (0, Kind::Reject, false),
-        ScriptFault::OwnCommit | ScriptFault::LateIsolation => (0, Kind::Unknown, false),
+        ScriptFault::OwnCommit | ScriptFault::LateIsolation | ScriptFault::LateLock => (0, Kind::Unknown, false),
         ScriptFault::OtherDatabase
+        | ScriptFault::ChangedDatabase
         | ScriptFault::ReadOnly
         | ScriptFault::NotFlushed
         | ScriptFault::OtherRole
         | ScriptFault::NotDetached
         | ScriptFault::AttachedFile
         | ScriptFault::NoPrivilege
+        | ScriptFault::NoRollback
         | ScriptFault::InTransaction
         | ScriptFault::NoTransaction => (0, Kind::Outage, false),
         ScriptFault::Copy | ScriptFault::Unmarked => (0, Kind::Outage, true),
+        // The lock may as well be another program's, which the adapter's BEGIN or COMMIT has met.
+        ScriptFault::OwnLock => (3, Kind::Outage, true),
         // An error of the program's own statements may explain these.
         ScriptFault::RolledBack => (5, Kind::Unknown, true),
         ScriptFault::Aborted | ScriptFault::MadeReadOnly | ScriptFault::StillRunning => (5, Kind::Unknown, false),
@@ -264,8 +268,10 @@ fn rank_fault(fault: ScriptFault) -> (u8, Verdict) {
 
 fn script_fault(cause: &v1::DatabaseError, resources: &[Resource]) -> Option<ScriptFault> {
     let fault = database_of(cause, resources)?.script_fault(reported(cause), step_of(cause));
-    // Outside of the transaction, the connection may be to a standby.
-    fault.filter(|fault| *fault != ScriptFault::MadeReadOnly || !cause.resource.is_empty())
+    // Outside of the transaction, the connection may be to a standby, or to another file.
+    fault.filter(|fault| {
+        !matches!(fault, ScriptFault::MadeReadOnly | ScriptFault::OwnLock) || !cause.resource.is_empty()
+    })
 }
 
 fn class_of(cause: &v1::DatabaseError, resources: &[Resource]) -> Option<ErrorClass> {
@@ -447,6 +453,9 @@ mod tests {
             ("postgres|42704||handfast_own_commit?", Kind::Unknown, false),
             ("postgres|22P02|pg_strtoint32|handfast_rows_remain", Kind::Message, false),
             ("mysql|1231||handfast_rows_remain", Kind::Message, false),
+            ("sqlite|5", Kind::Outage, true),
+            ("COMMIT: mysql|1231||handfast_changed_database", Kind::Outage, false),
+            ("CLOSE: postgres|42704||handfast_late_lock", Kind::Unknown, false),
             ("CLOSE: postgres|23503", Kind::Message, false),
             ("CLOSE: postgres|23505||handfast_outcome_pkey?", Kind::Outage, true),
             ("CLOSE: postgres|34000||handfast_guard?", Kind::Reject, false),

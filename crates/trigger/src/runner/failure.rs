@@ -28,6 +28,8 @@ pub enum FailureKind {
     /// The work is repeated without a shortcut that has failed, or when the circuit breaker or the queue says so. This
     /// does not count as an attempt.
     Shortcut,
+    /// The work has lost against concurrent work, and is repeated at once. This does not count as an attempt (P191).
+    Conflict { error: String },
     /// The server or the database is temporarily unavailable. This does not count as an attempt.
     Unavailable { at: Dependency, what: String },
     /// The destination of an outside action is temporarily unavailable. This does not count as an attempt.
@@ -46,7 +48,7 @@ impl FailureKind {
         match self {
             FailureKind::Message { .. } | FailureKind::Ambiguous { .. } => "failed",
             FailureKind::Unusable { .. } => "rejected",
-            FailureKind::Cut { .. } | FailureKind::Shortcut => "interrupted",
+            FailureKind::Cut { .. } | FailureKind::Conflict { .. } | FailureKind::Shortcut => "interrupted",
             FailureKind::Unavailable { .. } | FailureKind::Waiting { .. } => "unavailable",
             FailureKind::Fatal(_) => "stopped",
         }

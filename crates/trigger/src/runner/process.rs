@@ -91,12 +91,12 @@ impl Runner {
         let suspected = match (&kind, message) {
             (_, Some(index)) => index..index + 1,
             (FailureKind::Fatal(_), None) => return Err(kind),
-            (FailureKind::Unavailable { .. }, None) => 0..0,
+            (FailureKind::Unavailable { .. } | FailureKind::Conflict { .. }, None) => 0..0,
             (_, None) => 0..ids.len(),
         };
         worker.returned = ids[..suspected.end].to_vec();
         self.suspects().narrow(&ids[suspected]);
-        if matches!(kind, FailureKind::Unavailable { .. }) {
+        if matches!(kind, FailureKind::Unavailable { .. } | FailureKind::Conflict { .. }) {
             self.pace().conflicted(ids.len(), began.elapsed(), Instant::now());
             return Err(kind);
         }
@@ -236,10 +236,15 @@ impl Runner {
         failure: FailureKind,
         reporter: &Reporter,
     ) -> FailureKind {
-        if let FailureKind::Unavailable { at: Dependency::Database | Dependency::Schema, what } = &failure {
+        if let FailureKind::Unavailable { at: Dependency::Database | Dependency::Schema, what }
+        | FailureKind::Conflict { error: what } = &failure
+        {
             let id = transaction.id();
             reporter.report(id, WorkerStep::RollsBack);
-            let is_certain = transaction.rollback_for_outage(what).await.is_ok();
+            let is_certain = match failure {
+                FailureKind::Conflict { .. } => transaction.rollback_for_conflict(what).await.is_ok(),
+                _ => transaction.rollback_for_outage(what).await.is_ok(),
+            };
             reporter.report(id, WorkerStep::RolledBack { is_certain });
             return failure;
         }
@@ -247,6 +252,7 @@ impl Runner {
             FailureKind::Message { error } => Blame::Message { error: error.clone() },
             FailureKind::Unusable { error } => Blame::Reject { error: error.clone() },
             FailureKind::Cut { .. }
+            | FailureKind::Conflict { .. }
             | FailureKind::Shortcut
             | FailureKind::Ambiguous { .. }
             | FailureKind::Unavailable { .. }

@@ -248,7 +248,7 @@ impl Statements {
     }
 
     fn failure(&self, stopped: Stopped, batch: &[Received], marks: &[Option<Mark>]) -> Failure {
-        let Stopped { index, fault, mut error, has_ended } = stopped;
+        let Stopped { index, fault, mut error, has_ended, is_conflict } = stopped;
         let (message, statement) = index.and_then(|index| self.locate(index, marks)).unzip();
         // An error of the statement itself has nothing of the message, and the operator needs its text.
         if self.hides_errors && (fault != Fault::Statement || statement.flatten().is_none()) {
@@ -266,6 +266,7 @@ impl Statements {
             (Fault::Statement, Some(index)) => {
                 FailureKind::Fatal(TriggerError::Schema(self.database.refused(index, error)))
             }
+            _ if is_conflict => FailureKind::Conflict { error },
             (Fault::Ambiguous, _) => FailureKind::Ambiguous { error },
             (Fault::Cut, _) => FailureKind::Cut { error },
             (Fault::Statement | Fault::Message | Fault::Unlisted, _) => FailureKind::Message { error },

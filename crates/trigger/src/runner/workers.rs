@@ -268,6 +268,7 @@ impl Runner {
                     );
                     pause = PAUSE_MIN;
                 }
+                Err(FailureKind::Conflict { error }) => self.health.failed(Dependency::Database, &error),
                 Err(FailureKind::Waiting { what }) => {
                     self.health.reached();
                     self.unless_stopped(tokio::time::sleep(outside.failed(&self.routes.for_log(&what)))).await;

@@ -99,6 +99,13 @@ fn asks() -> Vec<(&'static str, Ask)> {
         error: "no such customer".to_owned(),
         ..v1::Blame::default()
     });
+    let causes = vec![v1::DatabaseError {
+        database: "mysql".to_owned(),
+        number: "1305".to_owned(),
+        message: "SAVEPOINT handfast_begun_2 does not exist".to_owned(),
+        step: v1::database_error::Step::Close.into(),
+        ..v1::DatabaseError::default()
+    }];
     let settings = Some(v1::QueueSettings { max_attempts: Some(3), max_abandoned: None });
     let retry = v1::Setting { name: "retry".to_owned(), value: "1s,10s".to_owned() };
     let mut asks = vec![
@@ -266,6 +273,7 @@ fn asks() -> Vec<(&'static str, Ask)> {
             Ask::ReportOutcome(v1::ReportOutcome { gtrid: gtrid.clone(), committed: true, ahead: true, blame: None }),
         ),
         ("check_marker", Ask::CheckMarker(v1::CheckMarker { gtrid: gtrid.clone(), probes: false })),
+        ("classify", Ask::Classify(v1::Classify { blame: Some(v1::Blame { causes, ..v1::Blame::default() }) })),
         ("roll_back", Ask::Rollback(v1::Rollback { gtrid: gtrid.clone(), blame, ..Default::default() })),
         (
             "add_resource",

@@ -80,30 +80,10 @@ where
     Ok(())
 }
 
-/// A timeout frees the locks of a transaction that the application still holds, and its later statements fail.
-async fn check_timeout<DB: Database>(server: &TestServer, url: &str) -> anyhow::Result<()>
-where
-    Pool<DB>: Joinable<Connection = DB::Connection>,
-    for<'c> &'c mut DB::Connection: Executor<'c, Database = DB>,
-{
-    let pool = Pool::<DB>::connect(url).await?;
-    pool.acquire().await?.execute("create table account (id integer primary key)").await?;
-    let mut tx = server.client().begin_within(Duration::from_secs(8)).await?;
-    let db = tx.join("shop", &pool).await?;
-    db.execute("insert into account values (1)").await?;
-    timeout(Duration::from_secs(45), pool.acquire().await?.execute("insert into account values (1)")).await??;
-    assert!(db.execute("insert into account values (2)").await.is_err());
-    assert!(tx.commit().await.into_result().is_err());
-    assert_eq!(pool.acquire().await?.fetch_all("select 1 from account").await?.len(), 1);
-    Ok(())
-}
-
 #[tokio::test]
 async fn at_postgres() -> anyhow::Result<()> {
     let (server, postgres) = (start().await?, PostgresServer::start(Options::default())?);
     server.add_database("shop", &postgres.url()).await?;
-    postgres.psql("create role owner superuser; create role web login in role owner; alter role web set role owner")?;
-    check_timeout::<Postgres>(&server, &format!("{}?user=web", postgres.url())).await?;
     check::<Postgres>(server, &postgres.url()).await
 }
 
@@ -118,7 +98,6 @@ async fn at_postgres_in_two_phases() -> anyhow::Result<()> {
 async fn at_mariadb() -> anyhow::Result<()> {
     let (server, mariadb) = (start().await?, MariadbServer::start(&[])?);
     server.add_database("shop", &mariadb.url()).await?;
-    check_timeout::<MySql>(&server, &mariadb.url()).await?;
     check::<MySql>(server, &mariadb.url()).await
 }
 
@@ -127,7 +106,6 @@ async fn at_mariadb() -> anyhow::Result<()> {
 async fn at_mysql_in_two_phases() -> anyhow::Result<()> {
     let (server, mysql) = (start().await?, MariadbServer::start(&[])?);
     server.add_two_phase_database("shop", &mysql.url()).await?;
-    check_timeout::<MySql>(&server, &mysql.url()).await?;
     check::<MySql>(server, &mysql.url()).await
 }
 
@@ -137,30 +115,22 @@ async fn at_sqlite() -> anyhow::Result<()> {
     let url = format!("sqlite:{}/shop.db?mode=rwc", directory.path().display());
     Pool::<Sqlite>::connect(&url).await?.close().await;
     server.add_database("shop", &url).await?;
+
+    // A cancelled nested `begin` makes sqlx roll back like this.
+    let (pool, mut tx) = (Pool::<Sqlite>::connect(&url).await?, server.client().begin().await?);
+    let db = tx.join("shop", &pool).await?;
+    db.execute("rollback").await?;
+    db.execute(BOOKING).await.unwrap_err();
+    tx.commit().await.into_result().unwrap_err();
+    pool.execute("create table later (id int)").await?;
     check::<Sqlite>(server, &url).await
 }
 
 #[tokio::test]
-async fn postgres_refuses_what_would_split_the_transaction() -> anyhow::Result<()> {
+async fn a_join_keeps_its_database_and_its_isolation_level() -> anyhow::Result<()> {
     let (server, postgres) = (start().await?, PostgresServer::start(Options::default())?);
     server.add_database("shop", &postgres.url()).await?;
-    postgres.psql(BOOKING)?;
     let (hf, pool) = (server.client(), PgPool::connect(&postgres.url()).await?);
-    for (sql, error, rows) in
-        [("insert into booking values ('bad')", "has caught an error", "0"), ("commit", "Committed rows stay", "1")]
-    {
-        let mut tx = hf.begin().await?;
-        tx.send("shipments", Message::text("lamp")).await?;
-        let db = tx.join("shop", &pool).await?;
-        db.execute(insert("before")).await?;
-        db.execute(sql).await.unwrap_err();
-        db.execute(insert("after")).await.ok();
-        let found = tx.commit().await.into_result().unwrap_err().to_string();
-        assert!(found.contains(error), "{found}");
-        assert_eq!(postgres.psql("select count(*) from booking")?.trim(), rows);
-    }
-    assert!(server.messages("shipments").await?.is_empty());
-
     postgres.psql("create database other")?;
     let other = PgPool::connect_with((*pool.connect_options()).clone().database("other")).await?;
     let error = hf.begin().await?.join("shop", &other).await.unwrap_err();

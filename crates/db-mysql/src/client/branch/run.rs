@@ -124,8 +124,7 @@ impl MysqlBranch {
         unsent.clear();
         done.map_err(|cause| {
             let (resource, fault) = (self.resource().name.clone(), of_mysql(&cause, StatementStage::Ran));
-            let error = self.fail(MysqlStatementError::Database { resource, cause }, fault);
-            Stopped::new(Some(self.finished), fault, error.words())
+            self.fail(MysqlStatementError::Database { resource, cause }, fault).stopped(Some(self.finished), fault)
         })
     }
 
@@ -148,10 +147,7 @@ impl MysqlBranch {
             Err(error) => error,
         };
         let (fault, words) = (self.fault().unwrap_or(Fault::World), error.words());
-        let MysqlStatementError::Database { cause, .. } = &error else {
-            let has_ended = matches!(error, MysqlStatementError::Ended { .. });
-            return Err(Stopped { index, fault, error: words, has_ended });
-        };
+        let MysqlStatementError::Database { cause, .. } = &error else { return Err(error.stopped(index, fault)) };
         if let Some(remedy) = exhausted(&mut self.connection_mut().conn, bound, cause).await {
             return Err(Stopped::new(index, Fault::World, format!("{words}: {remedy}")));
         }
@@ -167,7 +163,7 @@ impl MysqlBranch {
             // With its type the value may fit, so the first such failure does not count.
             return Err(Stopped::new(index, Fault::Cut, words));
         }
-        Err(Stopped::new(index, fault, words))
+        Err(error.stopped(index, fault))
     }
 
     /// Whether the schema lacks something that the message's values select (P122).

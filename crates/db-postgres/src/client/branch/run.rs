@@ -13,7 +13,7 @@ use super::{PostgresBranch, PostgresStatementError};
 use crate::client::blocked::watch_for_locks;
 use crate::client::end::{EndFailure, is_of_statement, judge};
 use crate::client::execution::{Execution, OwnProgress, Plan, execute_all};
-use crate::client::fault::{StatementStage, is_of_schema};
+use crate::client::fault::{CONFLICTS, StatementStage, is_of_schema};
 use crate::client::statement_errors::is_statement_error;
 use crate::values::Query;
 
@@ -328,6 +328,8 @@ impl PostgresBranch {
     }
 
     pub(super) fn stopped(&self, index: Option<usize>, error: &PostgresStatementError) -> Stopped {
-        Stopped::new(index, self.fault().unwrap_or(Fault::World), error.words())
+        let is_conflict = matches!(error, PostgresStatementError::Database { cause, .. }
+            if cause.code().is_some_and(|state| CONFLICTS.contains(&state.code())));
+        Stopped { is_conflict, ..Stopped::new(index, self.fault().unwrap_or(Fault::World), error.words()) }
     }
 }

@@ -133,9 +133,9 @@ pub fn encode_response(response: coordinator::Response) -> Wire {
         Response::Begun { id, deadline } => Wire::Begun(encode_begun(id, deadline, false)),
         Response::Enlisted(enlisted) => Wire::Enlisted(script::enlisted(&enlisted, None)),
         Response::Opening(within) => Wire::Enlisted(script::opening(&within, None)),
-        Response::Closing(within) => Wire::Go(v1::Go { verifies: false, sql: within_sql(&within, None).closing }),
+        Response::Closing(within) => Wire::Go(v1::Go { verifies: false, sql: within_sql(&within).closing }),
         Response::MarkerOpen(within) => {
-            let sql = within_sql(&within, None);
+            let sql = within_sql(&within);
             Wire::MarkerOpen(v1::MarkerOpen { sql: if sql.needs_closing { sql.closing } else { Vec::new() } })
         }
         Response::Loss(_) | Response::Lost(_) => unreachable!("only the server asks for lost commits"),

@@ -227,6 +227,7 @@ final class Wire {
         Field.Message ANCHOR = new Field.Message(5);
         Field.Flag SCRIPT = new Field.Flag(6);
         Field.Number LIMIT_MS = new Field.Number(7);
+        Field.Flag ENDS_SESSION = new Field.Flag(8);
     }
 
     interface Resource {
