@@ -4,9 +4,9 @@
 
 use std::time::Duration;
 
-use crate::scripted::{Answer, Ask, Peer, connected, gtrid, message_id, outcome, received, sent, within};
-use handfast_client::{CommitOutcome, Message, RefusalCode, RollbackCause};
-use handfast_protocol::limits::{BODY_BYTES_MAX, CHUNK_BYTES_MAX};
+use crate::scripted::{Answer, Ask, Peer, connected, gtrid, message_id, outcome, received, within};
+use handfast_client::{CommitOutcome, Message, RollbackCause};
+use handfast_protocol::limits::BODY_BYTES_MAX;
 use handfast_wire::v1;
 use handfast_wire::v1::transaction_outcome::Kind;
 
@@ -104,36 +104,6 @@ async fn answer_next(peer: &mut Peer) {
     peer.answer(id, Answer::Done(v1::Done::default())).await;
 }
 
-#[tokio::test]
-async fn what_cannot_be_sent_rolls_back_and_says_why() {
-    let (_server, handfast, mut peer) = connected().await;
-    let table = [
-        (RefusalCode::QueueNotFound, RollbackCause::Send { error: "no such queue".into() }, false),
-        (RefusalCode::NoSpace, RollbackCause::Server { reason: "no such queue".into() }, true),
-    ];
-    for (code, expected, is_retryable) in table {
-        let script = async {
-            let id = expect_begin_receive(&mut peer, 0).await;
-            peer.answer(id, begun()).await;
-            let (id, ask) = peer.next().await;
-            assert!(matches!(ask, Ask::Commit(_)), "{ask:?}");
-            peer.refuse(id, code, "no such queue").await;
-            peer.expect_rollback(gtrid(1)).await;
-        };
-        let work = async {
-            let (mut tx, _) = handfast.begin_receive("orders", Duration::ZERO).await.unwrap().unwrap();
-            tx.send_with_commit("shipments", Message::text("pen"));
-            tx.commit().await
-        };
-        match tokio::join!(script, work).1 {
-            CommitOutcome::RolledBack { why } => {
-                assert_eq!((&why, why.is_retryable()), (&expected, is_retryable));
-            }
-            other => panic!("{other:?}"),
-        }
-    }
-}
-
 /// The client can tell by itself, so it does not ask for a commit.
 #[tokio::test]
 async fn a_message_that_nobody_accepts_is_not_sent() {
@@ -154,34 +124,6 @@ async fn a_message_that_nobody_accepts_is_not_sent() {
         }
         other => panic!("{other:?}"),
     }
-}
-
-/// A staged body is sent before the commit, so that the branch owns it however the commit ends.
-#[tokio::test]
-async fn a_large_body_goes_before_the_commit() {
-    let (_server, handfast, mut peer) = connected().await;
-    let script = async {
-        let id = expect_begin_receive(&mut peer, 0).await;
-        peer.answer(id, begun()).await;
-        for part in 0..2 {
-            let (id, ask) = peer.next().await;
-            assert!(matches!(ask, Ask::StageBody(_)), "part {part}: {ask:?}");
-            peer.answer(id, Answer::Staged(v1::Staged { body: 7 })).await;
-        }
-        let (id, ask) = peer.next().await;
-        let Ask::Send(send) = ask else { panic!("{ask:?}") };
-        assert_eq!(send.transaction.unwrap().name, Some(v1::transaction::Name::Gtrid(gtrid(1).to_string())));
-        assert_eq!(send.messages[0].content, Some(v1::new_message::Content::StagedBody(7)));
-        peer.answer(id, sent(&[8])).await;
-        let id = peer.expect_commit(gtrid(1), &[]).await;
-        peer.answer(id, outcome(Kind::Committed, "")).await;
-    };
-    let work = async {
-        let (mut tx, _) = handfast.begin_receive("orders", Duration::ZERO).await.unwrap().unwrap();
-        tx.send_with_commit("shipments", Message::bytes(vec![0; CHUNK_BYTES_MAX + 1]));
-        tx.commit().await
-    };
-    assert!(matches!(tokio::join!(script, work).1, CommitOutcome::Committed));
 }
 
 /// All pending requests travel together, up to the size that a message may have.

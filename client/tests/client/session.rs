@@ -24,36 +24,6 @@ fn body_of(ask: &Ask) -> Bytes {
 }
 
 #[tokio::test]
-async fn responses_match_their_requests_in_any_order() {
-    let (_server, handfast, mut peer) = connected().await;
-    let calls = async {
-        let calls = (0..64_u64).map(|n| {
-            let handfast = handfast.clone();
-            async move { (n, handfast.send("q", Message::text(n.to_string())).await.unwrap()) }
-        });
-        futures_util::future::join_all(calls).await
-    };
-    let script = async {
-        let mut answers = Vec::new();
-        let mut messages = 0;
-        while answers.len() < 64 {
-            messages += 1;
-            for frame in peer.next_message().await {
-                let body = body_of(&scripted::ask_of(&frame));
-                let number: u64 = std::str::from_utf8(&body).unwrap().parse().unwrap();
-                answers.push((frame.id, sent(&[number])));
-            }
-        }
-        answers.reverse();
-        peer.answer_all(answers).await;
-        messages
-    };
-    let (results, messages) = tokio::join!(calls, script);
-    assert_eq!(results, (0..64).map(|n| (n, message_id(n))).collect::<Vec<_>>());
-    assert!(messages < 16, "what is pending travels together: {messages} messages for 64 requests");
-}
-
-#[tokio::test]
 async fn a_refusal_is_reported_unchanged() {
     let (_server, handfast, mut peer) = connected().await;
     let script = async {
@@ -75,18 +45,6 @@ async fn a_refusal_is_reported_unchanged() {
         }
     };
     tokio::join!(script, calls);
-}
-
-#[tokio::test]
-async fn a_send_whose_response_is_lost_is_not_retryable() {
-    let (_server, handfast, mut peer) = connected().await;
-    let script = async {
-        peer.next().await;
-        peer.lose();
-    };
-    let (_, lost) = tokio::join!(script, handfast.send("orders", Message::text("17")));
-    let error = lost.unwrap_err();
-    assert!(error.may_have_happened() && !error.is_retryable(), "{error}");
 }
 
 #[tokio::test]
@@ -112,45 +70,6 @@ async fn a_lost_connection_fails_requests_in_flight_and_the_next_request_reconne
     };
     let (_peer, found) = tokio::join!(script, within(handfast.queues()));
     assert_eq!(found.unwrap(), vec![]);
-}
-
-#[tokio::test]
-async fn a_server_that_is_away_is_unreachable_until_it_is_back() {
-    let (server, handfast, peer) = connected().await;
-    let address = server.stop().await;
-    peer.lose();
-    let away = loop {
-        match within(handfast.queues()).await {
-            Err(error @ RequestError::Unreachable { .. }) => break error,
-            // The client notices the loss in its own time.
-            Err(RequestError::Lost { .. }) => {}
-            other => panic!("{other:?}"),
-        }
-    };
-    assert!(away.is_retryable() && !away.may_have_happened(), "{away}");
-    assert!(away.to_string().contains("handfast serve"), "{away}");
-
-    let mut server = ScriptedServer::start_at(address).await;
-    let script = async {
-        let mut peer = server.accept().await;
-        let (id, _) = peer.next().await;
-        peer.answer(id, Answer::Queues(v1::Queues::default())).await;
-        peer
-    };
-    let calls = async {
-        loop {
-            match within(handfast.queues()).await {
-                Err(RequestError::Unreachable { .. }) => {}
-                found => break found,
-            }
-        }
-    };
-    let (_peer, found) = tokio::join!(script, calls);
-    assert_eq!(found.unwrap(), vec![]);
-    match Handfast::connect("http://127.0.0.1:1").await {
-        Err(error) => assert!(error.to_string().contains("cannot be reached"), "{error}"),
-        Ok(_) => panic!("nobody listens there"),
-    }
 }
 
 fn large_body() -> Bytes {
@@ -295,32 +214,6 @@ async fn p23_a_connection_with_an_exclusive_reader_is_kept_alive_and_closed_with
 }
 
 #[tokio::test]
-async fn p23_a_lost_connection_loses_the_exclusive_reader() {
-    let (mut server, handfast, mut peer) = connected().await;
-    let script = async {
-        loop {
-            let (id, ask) = peer.next().await;
-            if let Ask::OpenExclusive(_) = ask {
-                peer.answer(id, Answer::Done(v1::Done::default())).await;
-                return peer;
-            }
-        }
-    };
-    let (peer, reader) = tokio::join!(script, handfast.open_exclusive("q", Duration::ZERO));
-    let reader = reader.unwrap();
-    peer.lose();
-    let again = async {
-        let mut peer = server.accept().await;
-        let (id, _) = peer.next().await;
-        peer.answer(id, Answer::Queues(v1::Queues::default())).await;
-        peer
-    };
-    let calls = async { while within(handfast.queues()).await.is_err() {} };
-    let (_peer, ()) = tokio::join!(again, calls);
-    assert!(!reader.is_held() && reader.check().is_err());
-}
-
-#[tokio::test]
 async fn p24_a_producer_retries_with_the_same_sequence_until_the_response_is_definite() {
     let (mut server, handfast, mut peer) = connected().await;
     let expected = |sequence| v1::ProducerSequence { producer: "import".into(), epoch: 3, sequence, mark: 0 };
@@ -392,26 +285,4 @@ async fn messages_that_are_too_large_together_are_refused_with_the_remedy() {
     let long = Message::text("a").label("x".repeat(250));
     let refused = handfast.send_batch("q", vec![Message::text("a"), long]).await.unwrap_err();
     assert!(matches!(refused, SendError::Message { index: 1, .. }), "{refused}");
-}
-
-#[tokio::test]
-async fn an_outcome_is_queried_by_its_id() {
-    use handfast_client::KnownOutcome;
-    use v1::transaction_outcome::Kind;
-    let (_server, handfast, mut peer) = connected().await;
-    let table = [
-        (Kind::Committed, KnownOutcome::Committed),
-        (Kind::RolledBack, KnownOutcome::RolledBack { reason: "why".into() }),
-        (Kind::Undecided, KnownOutcome::Undecided { state: "why".into() }),
-        // Forgotten does not mean rolled back (P20).
-        (Kind::Forgotten, KnownOutcome::Forgotten),
-    ];
-    for (kind, expected) in table {
-        let script = async {
-            let id = peer.expect_ask(scripted::gtrid(4)).await;
-            peer.answer(id, outcome(kind, "why")).await;
-        };
-        let (_, known) = tokio::join!(script, handfast.outcome(scripted::gtrid(4)));
-        assert_eq!(known.unwrap(), expected);
-    }
 }

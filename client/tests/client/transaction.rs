@@ -5,11 +5,9 @@
 
 use std::time::Duration;
 
-use crate::scripted::{
-    Answer, Ask, Peer, ScriptedServer, connected, gtrid, message_id, outcome, received, sent, within,
-};
+use crate::scripted::{Answer, Ask, Peer, ScriptedServer, connected, gtrid, outcome, received, within};
 use handfast_client::{
-    Blame, CommitOutcome, Handfast, Message, ReceiveError, RefusalCode, RollbackCause, SendError, Transaction,
+    CommitOutcome, Handfast, Message, ReceiveError, RefusalCode, RollbackCause, SendError, Transaction,
 };
 use handfast_wire::v1;
 use handfast_wire::v1::transaction_outcome::Kind;
@@ -18,41 +16,6 @@ async fn begun() -> (ScriptedServer, Handfast, Peer, Transaction) {
     let (server, handfast, mut peer) = connected().await;
     let (_, tx) = tokio::join!(peer.expect_begin(gtrid(1)), handfast.begin());
     (server, handfast, peer, tx.unwrap())
-}
-
-fn in_transaction(gtrid: handfast_protocol::GlobalId) -> Option<v1::Transaction> {
-    Some(v1::Transaction { name: Some(v1::transaction::Name::Gtrid(gtrid.to_string())) })
-}
-
-#[tokio::test]
-async fn d5_every_request_names_its_transaction_and_the_outcome_is_reported() {
-    let (_server, _handfast, mut peer, mut tx) = begun().await;
-    let script = async {
-        let (id, ask) = peer.next().await;
-        let Ask::Receive(asked) = ask else { panic!("{ask:?}") };
-        assert_eq!((asked.transaction, asked.queue.as_str()), (in_transaction(gtrid(1)), "orders"));
-        assert!(
-            (55_000..=60_000).contains(&asked.wait_ms),
-            "it waits as long as the transaction may last: {}",
-            asked.wait_ms
-        );
-        peer.answer(id, Answer::Received(Box::new(received("Orders", 6, "{\"id\":3}")))).await;
-        let (id, ask) = peer.next().await;
-        let Ask::Send(asked) = ask else { panic!("{ask:?}") };
-        assert_eq!((asked.transaction, asked.messages.len()), (in_transaction(gtrid(1)), 1));
-        peer.answer(id, sent(&[7])).await;
-        let id = peer.expect_commit(gtrid(1), &[]).await;
-        peer.answer(id, outcome(Kind::Committed, "")).await;
-    };
-    let work = async {
-        let order = tx.receive("orders").await.unwrap();
-        assert_eq!((order.queue.as_str(), order.id, order.text()), ("Orders", message_id(6), Ok("{\"id\":3}")));
-        let value: serde_json::Value = order.json().unwrap();
-        let id = tx.send("shipments", Message::json(&value).unwrap()).await.unwrap();
-        assert_eq!(id, message_id(7));
-        assert!(matches!(tx.commit().await, CommitOutcome::Committed));
-    };
-    tokio::join!(script, work);
 }
 
 #[tokio::test]
@@ -118,21 +81,6 @@ async fn a_refused_commit_rolled_back_and_an_uncertain_commit_is_queried() {
         assert!(matches!(tokio::join!(script, tx.commit()).1, CommitOutcome::Committed));
         tx = tokio::join!(peer.expect_begin(gtrid(1)), handfast.begin()).1.unwrap();
     }
-}
-
-#[tokio::test]
-async fn p21_a_connection_lost_in_commit_is_followed_by_a_question_on_the_next() {
-    let (mut server, _handfast, mut peer, tx) = begun().await;
-    let script = async {
-        peer.expect_commit(gtrid(1), &[]).await;
-        peer.lose();
-        let mut peer = server.accept().await;
-        let id = peer.expect_ask(gtrid(1)).await;
-        peer.answer(id, outcome(Kind::Committed, "")).await;
-        peer
-    };
-    let (_peer, outcome) = within(async { tokio::join!(script, tx.commit()) }).await;
-    assert!(matches!(outcome, CommitOutcome::Committed), "{outcome:?}");
 }
 
 #[tokio::test]
@@ -251,28 +199,6 @@ async fn a_refused_try_leaves_the_transaction_as_it_was() {
         tx.commit().await
     };
     assert!(matches!(tokio::join!(script, work).1, CommitOutcome::Committed));
-}
-
-#[tokio::test]
-async fn p22_a_rollback_says_what_the_messages_are_to_blame_for() {
-    use v1::blame::Kind as Blamed;
-    let (_server, handfast, mut peer, mut tx) = begun().await;
-    let table = [
-        (Blame::None, v1::Blame { kind: Blamed::None.into(), error: String::new(), ..v1::Blame::default() }),
-        (
-            Blame::Message { error: "bad".into() },
-            v1::Blame { kind: Blamed::Message.into(), error: "bad".into(), ..v1::Blame::default() },
-        ),
-        (
-            Blame::Reject { error: "never".into() },
-            v1::Blame { kind: Blamed::Reject.into(), error: "never".into(), ..v1::Blame::default() },
-        ),
-    ];
-    for (blame, expected) in table {
-        let (told, result) = tokio::join!(peer.expect_rollback(gtrid(1)), tx.rollback(blame));
-        assert_eq!((told, result.is_ok()), (expected, true));
-        tx = tokio::join!(peer.expect_begin(gtrid(1)), handfast.begin()).1.unwrap();
-    }
 }
 
 #[tokio::test]

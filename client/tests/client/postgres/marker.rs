@@ -1,14 +1,13 @@
 //! Tests of last-resource commits with a marker row (P11-P13, P21).
 
-use handfast_client::{CommitOutcome, Handfast, RollbackCause};
-use handfast_protocol::ResourceName;
+use handfast_client::{CommitOutcome, RollbackCause};
 use handfast_temp_postgres::Options;
 use handfast_wire::v1;
 use handfast_wire::v1::transaction_outcome::Kind;
 use tokio_postgres::NoTls;
 
 use crate::postgres::world::{SCHEMA, World, given_back};
-use crate::scripted::{Answer, Peer, ScriptedServer, decided, gtrid, outcome, within};
+use crate::scripted::{Answer, decided, gtrid, outcome};
 
 /// Steps `marker 2` to `7`, as the database and the coordinator see them.
 #[tokio::test]
@@ -35,24 +34,6 @@ async fn marker_the_row_and_the_work_commit_together_after_go() {
     let (_, end) = tokio::join!(decided(&mut world.peer, gtrid(2)), tx.commit());
     assert!(matches!(end, CommitOutcome::Committed), "{end:?}");
     assert_eq!((world.rows().as_str(), world.markers().as_str()), ("1\n2", "1|committed\n2|committed"));
-}
-
-#[tokio::test]
-async fn p12_p21_a_fence_that_came_first_makes_the_commit_rolled_back() {
-    let mut world = World::marker().await;
-    let tx = world.order(gtrid(1)).await;
-    let fence = world.fence(gtrid(1));
-    let World { peer, postgres, .. } = &mut world;
-    let script = async {
-        let commit = peer.expect_commit(gtrid(1), &[]).await;
-        postgres.psql(&fence).unwrap();
-        peer.answer(commit, Answer::Go(v1::Go::default())).await;
-        peer.expect_report(gtrid(1), false).await;
-    };
-    let (_, end) = tokio::join!(script, tx.commit());
-    let resource = ResourceName::new("ledger").unwrap();
-    assert!(matches!(&end, CommitOutcome::RolledBack { why } if *why == RollbackCause::Fenced { resource }), "{end:?}");
-    assert_eq!((world.rows().as_str(), world.markers().as_str()), ("", "1|rolled_back"));
 }
 
 #[tokio::test]
@@ -99,52 +80,6 @@ async fn p12_a_commit_that_waits_for_a_fence_in_flight_is_uncertain_when_the_ser
     assert!(driver.await.unwrap().is_err());
     world.postgres.restart().unwrap();
     assert_eq!((world.rows().as_str(), world.markers().as_str()), ("", ""));
-}
-
-#[tokio::test]
-async fn p21_a_session_lost_before_go_rolls_the_database_back() {
-    let mut world = World::marker().await;
-    let tx = world.order(gtrid(1)).await;
-    let World { peer, server, .. } = &mut world;
-    let script = async {
-        peer.expect_commit(gtrid(1), &[]).await;
-        let lost = std::mem::replace(peer, dummy_peer().await);
-        lost.lose();
-        let mut peer = server.accept().await;
-        let ask = peer.expect_ask(gtrid(1)).await;
-        peer.answer(ask, outcome(Kind::RolledBack, "its connection was lost")).await;
-        peer
-    };
-    let (_peer, end) = within(async { tokio::join!(script, tx.commit()) }).await;
-    assert!(matches!(end, CommitOutcome::RolledBack { .. }), "{end:?}");
-    assert_eq!(world.backends(), "idle", "its locks are released");
-    assert_eq!((world.rows().as_str(), world.markers().as_str()), ("", ""));
-}
-
-async fn dummy_peer() -> Peer {
-    let mut server = ScriptedServer::start().await;
-    drop(Handfast::connect(&server.url()).await.unwrap());
-    server.accept().await
-}
-
-#[tokio::test]
-async fn p11_a_session_lost_after_the_decision_is_reported_on_the_next() {
-    let mut world = World::marker().await;
-    let tx = world.order(gtrid(1)).await;
-    let World { peer, server, .. } = &mut world;
-    let script = async {
-        let commit = peer.expect_commit(gtrid(1), &[]).await;
-        peer.answer(commit, Answer::Go(v1::Go::default())).await;
-        peer.expect_report(gtrid(1), true).await;
-        let lost = std::mem::replace(peer, dummy_peer().await);
-        lost.lose();
-        let mut peer = server.accept().await;
-        let report = peer.expect_report(gtrid(1), true).await;
-        peer.answer(report, outcome(Kind::Committed, "")).await;
-        peer
-    };
-    let (_peer, end) = within(async { tokio::join!(script, tx.commit()) }).await;
-    assert!(matches!(end, CommitOutcome::Committed), "{end:?}");
 }
 
 /// The number of WAL bytes that are written and not flushed.

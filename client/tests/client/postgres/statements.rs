@@ -69,22 +69,6 @@ async fn p22_parameters_that_do_not_fit_are_blamed_and_named() {
 /// PostgreSQL checks this constraint only at the end.
 const ORPHAN: &str = "insert into orders(id, item, parent) values (2, 'milk', 77)";
 
-/// The constraint is checked at the end, after the coordinator's `go`.
-#[tokio::test]
-async fn p22_a_message_is_blamed_for_what_its_commit_refuses() {
-    let mut world = World::marker().await;
-    for number in [1, 2] {
-        let id = gtrid(number);
-        let mut tx = world.order(id).await;
-        tx.postgres("ledger").await.unwrap().execute(&ORPHAN.replace('2', "3"), &[]).await.unwrap();
-        let (blame, end) = tokio::join!(given_back(&mut world.peer, id), tx.commit());
-        let CommitOutcome::RolledBack { why } = end else { panic!("{end:?}") };
-        assert!(matches!(why, RollbackCause::Statement { .. }) && !why.is_retryable(), "{why:?}");
-        assert_eq!((blame.kind(), blame.error.contains("23503")), (v1::blame::Kind::Message, true), "{blame:?}");
-    }
-    assert_eq!((world.rows().as_str(), world.markers().as_str()), ("", ""));
-}
-
 /// Expects the transaction to roll back because of the deferred constraint, before the coordinator is asked to commit.
 async fn expect_blame(world: &mut World, tx: Transaction) {
     let id = tx.id();

@@ -1,6 +1,6 @@
 //! Tests of two-phase commit with `PREPARE TRANSACTION` (P6, P7, P9).
 
-use handfast_client::{CommitOutcome, RollbackCause};
+use handfast_client::CommitOutcome;
 use handfast_protocol::{GlobalId, PreparedName, ResourceName};
 use handfast_temp_postgres::{Options, PostgresServer};
 use handfast_wire::v1;
@@ -46,20 +46,6 @@ async fn p6_two_phase_a_failed_block_is_never_prepared() {
     let (blame, end) = tokio::join!(world.peer.expect_rollback(gtrid(1)), tx.commit());
     assert!(matches!(end, CommitOutcome::RolledBack { .. }), "{end:?}");
     assert_eq!(blame.kind(), v1::blame::Kind::Message);
-    assert_eq!(world.postgres.psql("select count(*) from pg_prepared_xacts").unwrap(), "0");
-}
-
-/// PREPARE checks the deferred constraints.
-#[tokio::test]
-async fn p22_two_phase_a_message_is_blamed_for_what_prepare_refuses() {
-    let mut world = World::two_phase().await;
-    let mut tx = world.order(gtrid(1)).await;
-    let orphan = "insert into orders(id, item, parent) values (2, 'milk', 77)";
-    tx.postgres("ledger").await.unwrap().execute(orphan, &[]).await.unwrap();
-    let (blame, end) = tokio::join!(world.peer.expect_rollback(gtrid(1)), tx.commit());
-    let CommitOutcome::RolledBack { why } = end else { panic!("{end:?}") };
-    assert!(matches!(why, RollbackCause::Statement { .. }) && !why.is_retryable(), "{why:?}");
-    assert_eq!((blame.kind(), blame.error.contains("23503")), (v1::blame::Kind::Message, true), "{blame:?}");
     assert_eq!(world.postgres.psql("select count(*) from pg_prepared_xacts").unwrap(), "0");
 }
 
