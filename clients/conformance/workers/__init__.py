@@ -1,5 +1,3 @@
 import pytest
 
-pytest.register_assert_rewrite(
-    "workers.careless", "workers.checks", "workers.errors", "workers.job"
-)
+pytest.register_assert_rewrite("workers.careless", "workers.checks", "workers.errors", "workers.job")

@@ -46,15 +46,7 @@ def commits(line: str) -> Check:
     """The handler commits in a loop, and catches each refusal."""
 
     def check(job: Job) -> None:
-        _go_on(
-            job.work(),
-            line,
-            _write(job, "later"),
-            line,
-            _write(job, "latest"),
-            line,
-            "return",
-        )
+        _go_on(job.work(), line, _write(job, "later"), line, _write(job, "latest"), line, "return")
         eventually(lambda: job.is_called() or not job.queue.show()["messages"])
         rows, sent = job.rows(), job.sent.texts()
         if job.is_called():
@@ -63,10 +55,7 @@ def commits(line: str) -> Check:
             job.work().end("return")
             job.assert_committed("first")
         elif not job.dead.texts():
-            assert (rows, sent) == (
-                [job.body(name) for name in ("first", "later", "latest")],
-                [job.body("first")],
-            )
+            assert (rows, sent) == ([job.body(name) for name in ("first", "later", "latest")], [job.body("first")])
         elif job.mode == "join":
             assert (rows, sent) == ([], [])
         else:
@@ -132,16 +121,10 @@ def freezes(*, is_in_statement: bool) -> Check:
         with contextlib.closing(job.database.connect()) as db:
             cursor, is_mariadb = db.cursor(), job.database.is_mariadb
             if is_in_statement:
-                call.tell(
-                    f"try-sql select {'sleep' if is_mariadb else 'pg_sleep'}(600) from {table}"
-                )
+                call.tell(f"try-sql select {'sleep' if is_mariadb else 'pg_sleep'}(600) from {table}")
                 _await_statement(job, table)
             job.program.process.send_signal(signal.SIGSTOP)
-            limit = (
-                "set innodb_lock_wait_timeout = {}"
-                if is_mariadb
-                else "set lock_timeout = '{}s'"
-            )
+            limit = "set innodb_lock_wait_timeout = {}" if is_mariadb else "set lock_timeout = '{}s'"
             cursor.execute(limit.format(2 * job.setup.timeout + FREED_WITHIN))
             cursor.execute(f"insert into {table} values (1)")
         job.program.process.send_signal(signal.SIGCONT)
@@ -153,17 +136,8 @@ def freezes(*, is_in_statement: bool) -> Check:
 
 
 def _await_statement(job: Job, table: str) -> None:
-    running = (
-        "info from information_schema.processlist"
-        if job.database.is_mariadb
-        else "query from pg_stat_activity"
-    )
-    eventually(
-        lambda: any(
-            f"(600) from {table}" in str(text)
-            for (text,) in job.database.select(running)
-        )
-    )
+    running = "info from information_schema.processlist" if job.database.is_mariadb else "query from pg_stat_activity"
+    eventually(lambda: any(f"(600) from {table}" in str(text) for (text,) in job.database.select(running)))
 
 
 def catches_refused_send(job: Job) -> None:
@@ -192,10 +166,7 @@ def commits_beside(job: Job) -> None:
 def _add_myisam(job: Job) -> str:
     """Makes a table that the server's user cannot see, and returns its database."""
     legacy = job.queue.name.replace("-", "_")
-    job.database.run(
-        f"create database {legacy}",
-        f"create table {legacy}.history (id int) engine = MyISAM",
-    )
+    job.database.run(f"create database {legacy}", f"create table {legacy}.history (id int) engine = MyISAM")
     return legacy
 
 
@@ -203,12 +174,9 @@ def grant_myisam(job: Job) -> None:
     """Gives the worker a user of its own, who can write to such a table."""
     user = _add_myisam(job)
     job.database.run(
-        f"create user {user}",
-        *(f"grant all on {each}.* to {user}" for each in (user, job.database.address)),
+        f"create user {user}", *(f"grant all on {each}.* to {user}" for each in (user, job.database.address))
     )
-    job.program.variables["WORKER_DATABASE"] = job.database.url().replace(
-        "//app@", f"//{user}@"
-    )
+    job.program.variables["WORKER_DATABASE"] = job.database.url().replace("//app@", f"//{user}@")
 
 
 def may_write_to_myisam(job: Job) -> None:
@@ -230,9 +198,7 @@ def writes_to_myisam_unseen(job: Job) -> None:
     """Only the definer of a procedure can see the table, whose row outlasts the rollback and must not repeat."""
     legacy = _add_myisam(job)
     try:
-        job.database.run(
-            f"create procedure {legacy}() insert into {legacy}.history values (1)"
-        )
+        job.database.run(f"create procedure {legacy}() insert into {legacy}.history values (1)")
         job.work().end(f"sql call {legacy}()", "fail no such customer")
         assert job.dead_letter()["reason"] == "Rejected"
         assert job.queue.show()["paused"]
@@ -244,11 +210,7 @@ def leaves_checkpoints(job: Job) -> None:
     """An old SQLite can lose rows in a checkpoint, which would write the bytes of a large commit a second time."""
 
     def written() -> int:
-        return int(
-            re.findall(
-                r"wchar: (\d+)", Path(f"/proc/{job.program.process.pid}/io").read_text()
-            )[0]
-        )
+        return int(re.findall(r"wchar: (\d+)", Path(f"/proc/{job.program.process.pid}/io").read_text())[0])
 
     call, before = job.work(), written()
     call.end(f"sql insert into scan values (zeroblob({BLOB_BYTES}))", "return")

@@ -189,9 +189,7 @@ def allows_five_outages(job: Job) -> None:
     assert job.queue.counts() == [(0, 0)]
 
 
-def fails_at_delayed(
-    job: Job, failure: tuple[str, ...] = ("sql insert into invoice values (1)",)
-) -> None:
+def fails_at_delayed(job: Job, failure: tuple[str, ...] = ("sql insert into invoice values (1)",)) -> None:
     """A good message passes one that waits for a migration, but the queue is not empty then."""
     call = job.call()
     job.put("second")
@@ -219,12 +217,7 @@ def keeps_order(job: Job) -> None:
     job.put(*names[1:])
     for name in names:
         if name == "m4":
-            for command in (
-                "fail busy",
-                "fail busy",
-                "sql insert into booking values ('bad')",
-                "retry 300",
-            ):
+            for command in ("fail busy", "fail busy", "sql insert into booking values ('bad')", "retry 300"):
                 assert job.next_called(*names) == name
                 job.work(name).end(command)
         assert job.next_called(*names) == name
@@ -277,12 +270,8 @@ def names_other_way(job: Job) -> None:
     job.program.process.kill()
     with contextlib.ExitStack() as stack:
         with PORTS:
-            coordinator = Handfast(
-                Path(tempfile.mkdtemp(dir=job.server.path)), is_coordinator=True
-            )
-            job.program.variables["HANDFAST_SERVER"] = stack.enter_context(
-                coordinator.running()
-            ).url
+            coordinator = Handfast(Path(tempfile.mkdtemp(dir=job.server.path)), is_coordinator=True)
+            job.program.variables["HANDFAST_SERVER"] = stack.enter_context(coordinator.running()).url
         job.program.start()
         assert job.program.exit_code() != 0
     assert "handfast resource add NAME --service URL" in job.program.log.read_text()
@@ -292,10 +281,7 @@ def calls_hook(job: Job) -> None:
     """The hook encloses each call, and sees the failures of the handler and of the commit."""
 
     def lines() -> list[str]:
-        body, printed = (
-            f" {job.body('first')}",
-            job.program.output.read_text().splitlines(),
-        )
+        body, printed = f" {job.body('first')}", job.program.output.read_text().splitlines()
         return [line.replace(body, "") for line in printed if body in line]
 
     call = job.work()
@@ -305,35 +291,17 @@ def calls_hook(job: Job) -> None:
     job.work().end("return")
     job.assert_committed("first")
     eventually(lambda: len(lines()) >= 6)
-    assert lines() == [
-        "before",
-        "after failed",
-        "before",
-        "after failed",
-        "before",
-        "after ok",
-    ]
+    assert lines() == ["before", "after failed", "before", "after failed", "before", "after ok"]
 
 
 def goes_on(job: Job) -> None:
     """Handfast's tables are dropped during a commit, which only an operator can then decide (P145)."""
     job.work().end("sql insert into slow_commit default values", "return")
-    sessions = (
-        "from pg_stat_activity where datname = current_database() and wait_event = %s"
-    )
-    with (
-        psycopg.connect(job.database.url(), autocommit=True) as db,
-        ThreadPoolExecutor() as pool,
-    ):
+    sessions = "from pg_stat_activity where datname = current_database() and wait_event = %s"
+    with psycopg.connect(job.database.url(), autocommit=True) as db, ThreadPoolExecutor() as pool:
         eventually(lambda: db.execute(f"select {sessions}", ["PgSleep"]).rowcount)
-        drop = pool.submit(
-            job.database.run, "drop table handfast_outcome, handfast_resource cascade"
-        )
-        eventually(
-            lambda: (
-                drop.done() or db.execute(f"select {sessions}", ["relation"]).rowcount
-            )
-        )
+        drop = pool.submit(job.database.run, "drop table handfast_outcome, handfast_resource cascade")
+        eventually(lambda: drop.done() or db.execute(f"select {sessions}", ["relation"]).rowcount)
         db.execute(f"select pg_terminate_backend(pid) {sessions}", ["PgSleep"])
         drop.result()
     job.coordinator.run("resource", "repair", job.database.name)

@@ -53,9 +53,7 @@ def _run(job: Job, names: list[str]) -> list[int]:
 
 def _assert_repeated_singly(job: Job, names: list[str]) -> None:
     call = job.work(names[0])
-    waiting = json.loads(
-        job.server.request("GET", f"/v1/queues/{job.queue}/messages?limit=9")
-    )
+    waiting = json.loads(job.server.request("GET", f"/v1/queues/{job.queue}/messages?limit=9"))
     assert {(each["attempts"], each["abandoned"]) for each in waiting} == {(0, 0)}
     call.end("return")
     assert set(_run(job, names[1:])) == {1}
@@ -113,12 +111,7 @@ def splits_beside_idle(job: Job) -> None:
     job.put("second")
     job.call("second").end("return")
     first.end("return")
-    eventually(
-        lambda: (
-            job.queue.show()["messages"] == 0
-            and job.queue.show()["waiting_receives"] == 2
-        )
-    )
+    eventually(lambda: job.queue.show()["messages"] == 0 and job.queue.show()["waiting_receives"] == 2)
     job.put(*FOUR)
     job.work(A).end("fail no such customer")
     assert _run(job, FOUR) == [1, 1, 1, 1]
@@ -174,9 +167,7 @@ def _await_pair(job: Job) -> tuple[Call, list[str]]:
         job.put(*pair)
         call.end("return")
         call = job.call(pair[0])
-        if not json.loads(
-            job.server.request("GET", f"/v1/queues/{job.queue}/messages")
-        ):
+        if not json.loads(job.server.request("GET", f"/v1/queues/{job.queue}/messages")):
             return call, pair
         call.end("return")
         call = job.call(pair[1])
@@ -256,10 +247,7 @@ def repeats_no_row(job: Job) -> None:
         return
     call = job.call(B)
     # A driver that refuses the row has ended the call, and the group may be repeated.
-    if (
-        has_written := call.ask(f"sql insert into booking values ('{call.body}')")
-        == "ok"
-    ):
+    if has_written := call.ask(f"sql insert into booking values ('{call.body}')") == "ok":
         assert call.ask(f"send {job.sent} {call.body}") == "ok"
         call.end("fail no such customer")
     eventually(lambda: job.is_called(A) or job.dead.show()["messages"] == len(FOUR))
@@ -294,9 +282,7 @@ def gives_back(job: Job) -> None:
 def calls_hook(job: Job) -> None:
     def lines() -> list[str]:
         printed = job.program.output.read_text().splitlines()
-        return [
-            line.replace(job.body(""), "") for line in printed if job.body("m") in line
-        ]
+        return [line.replace(job.body(""), "") for line in printed if job.body("m") in line]
 
     _begin(job, [A, B])
     _finish(job, A)
@@ -304,9 +290,7 @@ def calls_hook(job: Job) -> None:
     _run(job, [A, B])
     eventually(lambda: len(lines()) >= 8)
     ends = (A, "ok"), (B, "failed"), (A, "ok"), (B, "ok")
-    assert lines() == [
-        line for name, end in ends for line in (f"before {name}", f"after {name} {end}")
-    ]
+    assert lines() == [line for name, end in ends for line in (f"before {name}", f"after {name} {end}")]
 
 
 def is_refused(job: Job) -> None:

@@ -35,18 +35,10 @@ class Site(NamedTuple):
     """The URL of a database that is not registered."""
 
     def program(self, command: str) -> contextlib.closing[Program]:
-        url = (
-            f"sqlite://{self.database.address}"
-            if self.database.kind == "sqlite"
-            else _as_server(self.database)
-        )
+        url = f"sqlite://{self.database.address}" if self.database.kind == "sqlite" else _as_server(self.database)
         database = {"WORKER_DATABASE": url, "WORKER_RESOURCE": self.database.name}
         path = Path(tempfile.mkdtemp(dir=self.server.path))
-        return contextlib.closing(
-            Program(
-                command, path, {"HANDFAST_SERVER": self.coordinator.url, **database}
-            )
-        )
+        return contextlib.closing(Program(command, path, {"HANDFAST_SERVER": self.coordinator.url, **database}))
 
     def with_database(self, database: Database) -> Site:
         self.coordinator.add(database.name, "--database", _as_server(database))
@@ -82,24 +74,16 @@ def new_sqlite(path: Path) -> Database:
 @contextlib.contextmanager
 def new_site(postgres: str, path: Path, command: str) -> Iterator[Site]:
     with psycopg.connect(postgres, autocommit=True) as db:
-        database = Database(
-            "shop", "postgres", db.info.port, f"shop_{uuid.uuid4().hex}"
-        )
+        database = Database("shop", "postgres", db.info.port, f"shop_{uuid.uuid4().hex}")
         db.execute(f"create database {database.address}")
     database.run(_schema("postgres"))
     with contextlib.ExitStack() as stack:
         with PORTS:
-            server = stack.enter_context(
-                Handfast(Path(tempfile.mkdtemp(dir=path))).running()
-            )
+            server = stack.enter_context(Handfast(Path(tempfile.mkdtemp(dir=path))).running())
             coordinator = server
             if "WORKER_AT=north" in command:
-                coordinator = Handfast(
-                    Path(tempfile.mkdtemp(dir=path)), is_coordinator=True
-                )
-                stack.enter_context(coordinator.running()).add(
-                    "north", "--service", server.url
-                )
+                coordinator = Handfast(Path(tempfile.mkdtemp(dir=path)), is_coordinator=True)
+                stack.enter_context(coordinator.running()).add("north", "--service", server.url)
         coordinator.add(database.name, "--database", database.url())
         yield Site(server, database, coordinator, postgres)
 
@@ -111,18 +95,8 @@ class Job:
         self.server, self.database, self.coordinator, self.postgres = site
         self.program, self.setup, self.mode = program, setup, mode
         self.dead, self.sent = Queue(self.server), Queue(self.server)
-        limits = {
-            "max_attempts": setup.failures,
-            "max_abandoned": setup.failures,
-            "max_active": setup.max_active,
-        }
-        self.queue = Queue(
-            self.server,
-            dead_letter=self.dead,
-            order=setup.order,
-            max_rate=setup.max_rate,
-            **limits,
-        )
+        limits = {"max_attempts": setup.failures, "max_abandoned": setup.failures, "max_active": setup.max_active}
+        self.queue = Queue(self.server, dead_letter=self.dead, order=setup.order, max_rate=setup.max_rate, **limits)
         handled = [(self.queue, setup.timeout)]
         if setup.until_empty or setup.has_second_handler:
             handled.append((self.sent, Setup().timeout))
@@ -130,14 +104,9 @@ class Job:
             program.variables["WORKER_UNTIL_EMPTY"] = "1"
         if setup.grace is not None:
             program.variables["WORKER_GRACE_MS"] = str(setup.grace * 1000)
-        program.variables.update(
-            setup.variables, WORKER_GROUP_TIME_FACTOR=str(setup.time_factor)
-        )
+        program.variables.update(setup.variables, WORKER_GROUP_TIME_FACTOR=str(setup.time_factor))
         group = "" if setup.commit_every is None else f",{setup.commit_every}"
-        program.handlers += [
-            f"{each},{mode},{setup.concurrency},{timeout * 1000}{group}"
-            for each, timeout in handled
-        ]
+        program.handlers += [f"{each},{mode},{setup.concurrency},{timeout * 1000}{group}" for each, timeout in handled]
 
     def body(self, name: str) -> str:
         """Makes the name unique among the rows that share a program and a database."""
@@ -155,9 +124,7 @@ class Job:
             with contextlib.suppress(queue.Empty):
                 return self.program.calls(self.body(name)).get(timeout=1)
             assert self.program.process.poll() is None, "the worker has exited"
-            assert self.body(name) not in self.dead.texts(), (
-                f"it is a dead letter: {self.dead_letter()}"
-            )
+            assert self.body(name) not in self.dead.texts(), f"it is a dead letter: {self.dead_letter()}"
         raise AssertionError(f"the handler is not called: {self.queue.show()}")
 
     def is_called(self, name: str = "first") -> bool:
@@ -181,11 +148,7 @@ class Job:
         with socket.socket() as closed:
             closed.bind(("127.0.0.1", 0))
             port = closed.getsockname()[1]
-            places = {
-                "closed_port": port,
-                "closed_database": self.database.url(port),
-                "other_postgres": self.postgres,
-            }
+            places = {"closed_port": port, "closed_database": self.database.url(port), "other_postgres": self.postgres}
             *first, last = (each.format(**places) for each in commands)
             for command in first:
                 if command == IDLE:
@@ -197,9 +160,7 @@ class Job:
 
     def _await_idle_timeout(self, call: Call) -> None:
         assert call.ask(f"sql set application_name = '{self.queue}'") == "ok"
-        assert (
-            call.ask("sql set local idle_in_transaction_session_timeout = 200") == "ok"
-        )
+        assert call.ask("sql set local idle_in_transaction_session_timeout = 200") == "ok"
         session = "select from pg_stat_activity where application_name = %s"
         with psycopg.connect(self.postgres, autocommit=True) as db:
             eventually(lambda: not db.execute(session, [self.queue.name]).rowcount)
@@ -211,9 +172,7 @@ class Job:
         return message
 
     def rows(self) -> list[str]:
-        return [
-            body for body in self.database.bodies() if body.startswith(self.body(""))
-        ]
+        return [body for body in self.database.bodies() if body.startswith(self.body(""))]
 
     def assert_committed(self, *names: str, left: int = 0) -> None:
         """Waits until only `left` messages are in the queue, and compares the rows and sends of `work`."""

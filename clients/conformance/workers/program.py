@@ -61,21 +61,14 @@ class Program:
         self._latest: dict[str, Call] = {}
         self._dismissed: tuple[str, ...] = ()
         self._cleanup = contextlib.ExitStack()
-        self._listener = self._cleanup.enter_context(
-            socket.create_server(("127.0.0.1", 0))
-        )
+        self._listener = self._cleanup.enter_context(socket.create_server(("127.0.0.1", 0)))
         threading.Thread(target=self._accept, daemon=True).start()
 
     def start(self) -> None:
-        own = {
-            "WORKER_CONTROL": str(self._listener.getsockname()[1]),
-            "WORKER_HANDLERS": " ".join(self.handlers),
-        }
+        own = {"WORKER_CONTROL": str(self._listener.getsockname()[1]), "WORKER_HANDLERS": " ".join(self.handlers)}
         with self.output.open("a") as output, self.log.open("a") as log:
             variables = {**os.environ, **self.variables, **own}
-            self.process = subprocess.Popen(
-                self._command, env=variables, stdout=output, stderr=log
-            )
+            self.process = subprocess.Popen(self._command, env=variables, stdout=output, stderr=log)
         self._cleanup.callback(self.process.wait)
         self._cleanup.callback(self.process.kill)
 

@@ -70,18 +70,12 @@ class Failure:
 
 class Row:
     def __init__(
-        self,
-        name: str,
-        check: Check,
-        setup: Setup | None = None,
-        **differences: str | Differs | list[Differs],
+        self, name: str, check: Check, setup: Setup | None = None, **differences: str | Differs | list[Differs]
     ) -> None:
         self.name = name
         self.check = check
         self.setup = setup or Setup()
-        self.differences = {
-            language.replace("_", "-"): each for language, each in differences.items()
-        }
+        self.differences = {language.replace("_", "-"): each for language, each in differences.items()}
 
     def check_for(self, language: str, mode: str, database: str) -> Check | None:
         """`None` if a difference leaves the row out."""
@@ -92,9 +86,7 @@ class Row:
             if mode in each.modes and database in each.databases:
                 if each.instead is None:
                     return None
-                assert isinstance(self.check, Failure), (
-                    f"{self.name} has no other result"
-                )
+                assert isinstance(self.check, Failure), f"{self.name} has no other result"
                 return each.instead(*self.check.commands)
         return self.check
 

@@ -26,24 +26,17 @@ MODES = {
 
 DROPPED = "a cancelled handler is dropped, and so cannot go on"
 LIVENESS = "the process also serves requests, so the starter only reports it as broken, and its platform ends it"
-TWO_HANDLERS = Setup(
-    modes=("none",), own="process", timeout=5, order="strict", has_second_handler=True
-)
+TWO_HANDLERS = Setup(modes=("none",), own="process", timeout=5, order="strict", has_second_handler=True)
 REDELIVERED = Setup(modes=("none",), timeout=15, failures=2)
 ANY_MODE = Setup(is_any_mode=True)
 ONE_RUN = ANY_MODE._replace(own="process", until_empty=True)
 UNTIL_EMPTY = ONE_RUN._replace(failures=9)
-PREFETCH = Setup(
-    modes=("join",), own="process", failures=9, variables=(("WORKER_PREFETCH", "8"),)
-)
+PREFETCH = Setup(modes=("join",), own="process", failures=9, variables=(("WORKER_PREFETCH", "8"),))
 # For a row that takes minutes.
 NIGHTLY_MODES = ("none",) if IS_NIGHTLY else ()
 
 GROUP = Setup(commit_every=6)
-STRICT, KEYED = (
-    GROUP._replace(order="strict"),
-    GROUP._replace(key="customer", is_any_mode=True),
-)
+STRICT, KEYED = GROUP._replace(order="strict"), GROUP._replace(key="customer", is_any_mode=True)
 JOINED = GROUP._replace(modes=("join",))
 OWN = JOINED._replace(own="process")
 
@@ -60,26 +53,15 @@ NEXT = "sql insert into booking values ('next')"
 UNDONE = "sql savepoint step", f"try-sql {NO_COLUMN}", "sql rollback to savepoint step"
 
 # .NET runs with psqlODBC, MariaDB's ODBC driver and Mono.Data.Sqlite, because the checks have no NuGet feed.
-DOTNET_CAUGHT = Differs(
-    "ADO.NET shows an error only to the statement's caller", abandoned
-)
+DOTNET_CAUGHT = Differs("ADO.NET shows an error only to the statement's caller", abandoned)
 DOTNET_WRITES_ON = Differs(
-    "ADO.NET cannot refuse the statements that follow a refused commit",
-    modes=("join",),
-    databases=("postgres",),
+    "ADO.NET cannot refuse the statements that follow a refused commit", modes=("join",), databases=("postgres",)
 )
-UNSEEN = Differs(
-    "the worker does not see the statements of its handler, only the error that it returns",
-    abandoned,
-)
+UNSEEN = Differs("the worker does not see the statements of its handler, only the error that it returns", abandoned)
 RUST_CAUGHT = UNSEEN._replace(modes=("within",))
-LATE_LIMIT = Differs(
-    "the client's own drivers limit only pauses, and allow 30 s more", modes=("join",)
-)
+LATE_LIMIT = Differs("the client's own drivers limit only pauses, and allow 30 s more", modes=("join",))
 OWN_SQLITE = Differs("the client's own SQLite is recent", modes=("join",))
-OWN_DRIVERS = Differs(
-    "the client's own drivers connect as the server's user", modes=("join",)
-)
+OWN_DRIVERS = Differs("the client's own drivers connect as the server's user", modes=("join",))
 NO_SAVEPOINTS = Differs("the client's own drivers refuse them", modes=("join",))
 
 # A row without a setup runs only at PostgreSQL.
@@ -290,11 +272,7 @@ GROUPS = [
 # fmt: on
 
 for row in GROUPS:
-    row.differences.update(
-        dict.fromkeys(
-            ("go", "spring", "adapter", "rust-coordinator"), "the worker has no groups"
-        )
-    )
+    row.differences.update(dict.fromkeys(("go", "spring", "adapter", "rust-coordinator"), "the worker has no groups"))
 for row in CARELESS:
     row.differences["adapter"] = "the application server owns the database's connection"
 for row in [*LIFECYCLE, *CARELESS, *GROUPS]:
@@ -336,25 +314,14 @@ for difference, names in ADAPTER_DIFFERENCES:
 
 # Rows run concurrently, and those that wait longest start first.
 ROWS = [*LIFECYCLE, *CARELESS, *GROUPS, *ERRORS]
-CELLS = [
-    Cell(row, mode, database)
-    for row in ROWS
-    for database in row.setup.databases
-    for mode in row.setup.modes
-]
+CELLS = [Cell(row, mode, database) for row in ROWS for database in row.setup.databases for mode in row.setup.modes]
 
 
 def applies_to(language: str, cell: Cell) -> bool:
     """By day, an error's row has all modes only at PostgreSQL. Where a row has one mode, the rows take turns."""
     row, mode, database = cell
-    modes = [
-        each
-        for each in row.setup.modes
-        if each in MODES[language] and row.check_for(language, each, database)
-    ]
-    has_one = not IS_NIGHTLY and (
-        row.setup.is_any_mode or (row in ERRORS and database != "postgres")
-    )
+    modes = [each for each in row.setup.modes if each in MODES[language] and row.check_for(language, each, database)]
+    has_one = not IS_NIGHTLY and (row.setup.is_any_mode or (row in ERRORS and database != "postgres"))
     if has_one and modes:
         return mode == modes[(ROWS.index(row) + DATABASES.index(database)) % len(modes)]
     return mode in modes
