@@ -1,7 +1,7 @@
 from contextlib import closing
 
 import pytest
-from driver import Driver, Handle, fails
+from driver import Handle, fails
 from stored import Database, Queue
 from work import INSERT, KINDS, Connection, Queues, on
 
@@ -68,12 +68,10 @@ def assert_atomic(tx: Handle, orders: Queue, database: Database, rows: list[str]
 @on(*KINDS)
 @pytest.mark.parametrize("by", ["statement", pytest.param("method", marks=pytest.mark.needs("shared-connections"))])
 def test_careless_commits_in_a_loop_store_all_or_nothing(
-    driver: Driver, hf: Handle, queue: Queue, database: Database, db: Connection, by: str
+    hf: Handle, queue: Queue, database: Database, db: Connection, by: str
 ) -> None:
     queue.put("order")
     tx, rows = hf.begin(), ["1", "2", "3"]
-    if driver.call("hello")["client"] == "dotnet" and database.kind in ("postgres", "two-phase"):
-        del rows[1:]  # ADO.NET cannot refuse the statements that follow a refused commit.
     tx.receive(queue)
     tx.send(queue, "next")
     db.join(tx)

@@ -54,9 +54,6 @@ UNDONE = "sql savepoint step", f"try-sql {NO_COLUMN}", "sql rollback to savepoin
 
 # .NET runs with psqlODBC, MariaDB's ODBC driver and Mono.Data.Sqlite, because the checks have no NuGet feed.
 DOTNET_CAUGHT = Differs("ADO.NET shows an error only to the statement's caller", abandoned)
-DOTNET_WRITES_ON = Differs(
-    "ADO.NET cannot refuse the statements that follow a refused commit", modes=("join",), databases=("postgres",)
-)
 UNSEEN = Differs("the worker does not see the statements of its handler, only the error that it returns", abandoned)
 RUST_CAUGHT = UNSEEN._replace(modes=("within",))
 LATE_LIMIT = Differs("the client's own drivers limit only pauses, and allow 30 s more", modes=("join",))
@@ -208,8 +205,8 @@ CARELESS = [
         rust=DROPPED),
     Row("careless conflicts",     careless.outlasts_conflicts, MARIADB._replace(own="process", until_empty=True),
         spring="a container runs as long as its application"),
-    Row("careless COMMIT",        careless.commits("try-sql commit"), ALL, dotnet=DOTNET_WRITES_ON),
-    Row("careless commit method", careless.commits("try-db-commit"), ALL, dotnet=DOTNET_WRITES_ON,
+    Row("careless COMMIT",        careless.commits("try-sql commit"), ALL),
+    Row("careless commit method", careless.commits("try-db-commit"), ALL,
         rust="a handler only borrows its connection"),
     Row("careless deadlock",      careless.catches_deadlock("return"), MARIADB),
     Row("careless deadlock and error", careless.catches_deadlock("fail no such customer"), MARIADB),

@@ -466,6 +466,7 @@ internal sealed partial class Work(
             .Number(Wire.Enlist.Dependent, dependent)
             .Number(Wire.Enlist.Marker, marker).Flag(Wire.Enlist.Script, true)
             .Number(Wire.Enlist.LimitMs, isOfAdapter ? Math.Max(1, Left) : 0)
+            .Flag(Wire.Enlist.EndsSession, isOfAdapter || marker == Wire.EnlistMarker.Joined)
             .Message(Wire.Enlist.Anchor, anchor?.Encode());
         try
         {
