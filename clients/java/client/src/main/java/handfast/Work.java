@@ -449,7 +449,8 @@ final class Work {
     private Enlisted enlistAtCoordinator(String resource, int marker, long limitMs) {
         Encoder request = new Encoder().text(Wire.Enlist.GTRID, id).text(Wire.Enlist.RESOURCE, resource)
             .number(Wire.Enlist.DEPENDENT, dependent).number(Wire.Enlist.MARKER, marker)
-            .flag(Wire.Enlist.SCRIPT, true).number(Wire.Enlist.LIMIT_MS, limitMs);
+            .flag(Wire.Enlist.SCRIPT, true).number(Wire.Enlist.LIMIT_MS, limitMs)
+            .flag(Wire.Enlist.ENDS_SESSION, limitMs > 0);
         Fields answer;
         try {
             long waitMs = Math.max(WAIT_MARGIN, waitsEnd() - Clock.now());
