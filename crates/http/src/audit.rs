@@ -10,14 +10,13 @@ use utoipa::IntoParams;
 
 use super::Problem;
 use super::caller::Caller;
-use super::openapi::ErrorResponses;
 use super::pages::{Pagination, page};
 use super::parameters::{Parameters, flag};
 
 /// The filter and pagination parameters of the audit log.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+#[serde(rename_all = "kebab-case")]
 pub struct AuditQuery {
     /// Only list records from this time on: an age such as `1d`, or an RFC 3339 time.
     since: Option<String>,
@@ -45,9 +44,7 @@ pub struct AuditQuery {
     params(AuditQuery),
     responses(
         (status = OK, description = "Changes and refused requests; a page can be empty and still have a next one",
-            body = Vec<AuditEntryRecord>,
-            headers(("Link" = String, description = "The URL of the next page, if there may be one"))),
-        ErrorResponses,
+            body = Vec<AuditEntryRecord>),
     ),
 )]
 pub async fn list(caller: Caller, Parameters(wanted): Parameters<AuditQuery>) -> Result<Response, Problem> {
@@ -73,8 +70,7 @@ pub async fn list(caller: Caller, Parameters(wanted): Parameters<AuditQuery>) ->
             ("action", filter.action),
             ("newest-first", newest_first),
         ];
-        let kept = kept.into_iter().filter_map(|(name, value)| Some((name, value?)));
-        pagination.next(next.to_string()).into_iter().chain(kept).collect()
+        pagination.next_with(next.to_string(), kept)
     });
     let records: Vec<AuditEntryRecord> = found.records.into_iter().map(AuditEntryRecord::from).collect();
     Ok(page(&records, next))

@@ -1,6 +1,9 @@
 //! Reads request bodies within size and memory limits.
 
+use std::sync::Arc;
+
 use axum::body::Body;
+use axum::extract::{FromRequest, Request};
 use axum::http::{HeaderMap, header};
 use bytes::{Bytes, BytesMut};
 use handfast_protocol::UserId;
@@ -8,10 +11,11 @@ use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 use tokio_stream::StreamExt;
 
-use super::Problem;
+use super::caller::principal_of;
 use super::content_encoding::Compression;
 use super::limits::{BATCH_BYTES_MAX, BODIES_KIB_MAX, BODY_PAUSE_MAX, SMALL_BODY_BYTES_MAX};
 use super::memory_budget::{MemoryBudget, Reservation};
+use super::{Gateway, Problem};
 
 /// Reads request bodies, using a memory budget that all requests share.
 #[derive(Debug)]
@@ -111,21 +115,36 @@ impl BodyReader {
             bytes.extend_from_slice(&part);
         }
     }
+}
 
-    pub async fn is_empty(&self, user: UserId, headers: &HeaderMap, body: Body) -> Result<bool, Problem> {
-        Ok(self.take(user, Content::Json, headers, body).await?.bytes.is_empty())
+/// The body of a request, which its handler reads once it has checked the rest.
+#[derive(Debug)]
+pub struct RequestBody {
+    reader: Arc<BodyReader>,
+    user: UserId,
+    headers: HeaderMap,
+    body: Body,
+}
+
+impl FromRequest<Gateway> for RequestBody {
+    type Rejection = Problem;
+
+    async fn from_request(request: Request, gateway: &Gateway) -> Result<RequestBody, Problem> {
+        let (parts, body) = request.into_parts();
+        let (reader, user) = (Arc::clone(&gateway.bodies), principal_of(&parts)?.user);
+        Ok(RequestBody { reader, user, headers: parts.headers, body })
+    }
+}
+
+impl RequestBody {
+    pub async fn take(self, content: Content) -> Result<ReservedBody, Problem> {
+        self.reader.take(self.user, content, &self.headers, self.body).await
     }
 
     /// Reads a JSON body regardless of its content type, because curl sends a form type by default. An empty body
     /// yields the default value.
-    pub async fn json<T: Default + DeserializeOwned>(
-        &self,
-        user: UserId,
-        headers: &HeaderMap,
-        body: Body,
-        example: &str,
-    ) -> Result<T, Problem> {
-        let taken = self.take(user, Content::Json, headers, body).await?;
+    pub async fn json<T: Default + DeserializeOwned>(self, example: &str) -> Result<T, Problem> {
+        let taken = self.take(Content::Json).await?;
         if matches!(taken.bytes.trim_ascii(), b"" | b"null") {
             return Ok(T::default());
         }

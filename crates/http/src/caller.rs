@@ -119,14 +119,18 @@ impl InProcess for Caller {
     }
 }
 
+/// The authentication middleware inserts the principal.
+pub fn principal_of(parts: &Parts) -> Result<&Principal, Problem> {
+    parts.extensions.get().ok_or_else(|| {
+        Problem::new(StatusCode::UNAUTHORIZED, RefusalCode::AccessDenied, AuthError::MissingCredentials.to_string())
+    })
+}
+
 impl FromRequestParts<Gateway> for Caller {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, gateway: &Gateway) -> Result<Caller, Problem> {
-        // The authentication middleware inserts the principal.
-        let principal = parts.extensions.get::<Principal>().cloned().ok_or_else(|| {
-            Problem::new(StatusCode::UNAUTHORIZED, RefusalCode::AccessDenied, AuthError::MissingCredentials.to_string())
-        })?;
+        let principal = principal_of(parts)?.clone();
         let user_agent = parts.headers.get(header::USER_AGENT).and_then(|name| name.to_str().ok());
         Ok(Caller {
             sessions: gateway.sessions.clone(),

@@ -12,14 +12,13 @@ use utoipa::IntoParams;
 
 use super::Problem;
 use super::caller::Caller;
-use super::openapi::ErrorResponses;
 use super::pages::{Pagination, page};
 use super::parameters::{ConnectionInPath, Parameters, QueueToRead, duration, parsed};
 
-/// The filter and pagination parameters of the connection list.
+/// The filters of the connection list.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+#[serde(rename_all = "kebab-case")]
 pub struct ConnectionQuery {
     /// Only list the connections of this user.
     user: Option<String>,
@@ -27,26 +26,23 @@ pub struct ConnectionQuery {
     queue: Option<String>,
     /// Only list the connections that have held a message for at least this long, such as 30s.
     held_for: Option<String>,
-    /// Pagination cursor, taken from the `Link` header of the previous page.
-    after: Option<String>,
-    /// Maximum number of items per page.
-    #[param(value_type = Option<u32>, minimum = 1, maximum = 1000)]
-    limit: Option<String>,
 }
 
 /// Lists the clients' connections, oldest first.
 #[utoipa::path(
     get, path = "/connections", tag = "operation", operation_id = "listConnections",
-    params(ConnectionQuery),
+    params(ConnectionQuery, Pagination),
     responses(
-        (status = OK, description = "Connections, including HTTP requests and transactions", body = Vec<ConnectionRecord>,
-            headers(("Link" = String, description = "The URL of the next page, if there may be one"))),
-        ErrorResponses,
+        (status = OK, description = "Connections, including HTTP requests and transactions",
+            body = Vec<ConnectionRecord>),
     ),
 )]
-pub async fn list(caller: Caller, Parameters(wanted): Parameters<ConnectionQuery>) -> Result<Response, Problem> {
-    let ConnectionQuery { user, queue, held_for, after, limit } = wanted;
-    let pagination = Pagination { after, limit };
+pub async fn list(
+    caller: Caller,
+    Parameters(wanted): Parameters<ConnectionQuery>,
+    Parameters(pagination): Parameters<Pagination>,
+) -> Result<Response, Problem> {
+    let ConnectionQuery { user, queue, held_for } = wanted;
     let filter = ConnectionFilter::new().limit(pagination.limit()?);
     let filter = pagination.after.as_deref().into_iter().fold(filter, ConnectionFilter::after);
     let filter = user.as_deref().into_iter().fold(filter, ConnectionFilter::user);
@@ -63,10 +59,7 @@ pub async fn list(caller: Caller, Parameters(wanted): Parameters<ConnectionQuery
 #[utoipa::path(
     get, path = "/connections/{id}", tag = "operation", operation_id = "showConnection",
     params(ConnectionInPath),
-    responses(
-        (status = OK, description = "The connection", body = ConnectionRecord),
-        ErrorResponses,
-    ),
+    responses((status = OK, description = "The connection", body = ConnectionRecord)),
 )]
 pub async fn show(caller: Caller, ConnectionInPath(id): ConnectionInPath) -> Result<Json<ConnectionRecord>, Problem> {
     Ok(Json(caller.client().await?.connection(&id).await?.into()))
@@ -76,10 +69,7 @@ pub async fn show(caller: Caller, ConnectionInPath(id): ConnectionInPath) -> Res
 #[utoipa::path(
     delete, path = "/connections/{id}", tag = "operation", operation_id = "closeConnection",
     params(ConnectionInPath),
-    responses(
-        (status = OK, description = "The connection was closed", body = ConnectionClosed),
-        ErrorResponses,
-    ),
+    responses((status = OK, description = "The connection was closed", body = ConnectionClosed)),
 )]
 pub async fn close(caller: Caller, ConnectionInPath(id): ConnectionInPath) -> Result<Response, Problem> {
     caller.client().await?.close_connection(&id).await?;
@@ -90,11 +80,7 @@ pub async fn close(caller: Caller, ConnectionInPath(id): ConnectionInPath) -> Re
 #[utoipa::path(
     get, path = "/queues/{queue}/held", tag = "queues", operation_id = "listHeldMessages",
     params(QueueToRead, Pagination),
-    responses(
-        (status = OK, description = "The held messages, in queue order", body = Vec<HeldMessageRecord>,
-            headers(("Link" = String, description = "The URL of the next page, if there may be one"))),
-        ErrorResponses,
-    ),
+    responses((status = OK, description = "The held messages, in queue order", body = Vec<HeldMessageRecord>)),
 )]
 pub async fn held(
     caller: Caller,

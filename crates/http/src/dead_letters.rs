@@ -3,9 +3,7 @@
 use std::collections::BTreeSet;
 
 use axum::Json;
-use axum::body::Body;
 use axum::extract::State;
-use axum::http::HeaderMap;
 use axum::response::Response;
 use handfast_admin::GroupPart;
 use handfast_admin::prelude::*;
@@ -15,51 +13,41 @@ use handfast_protocol::{MessageId, QueueName};
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 
+use super::body::RequestBody;
 use super::caller::Caller;
 use super::messages::peek_page;
-use super::openapi::ErrorResponses;
 use super::pages::{Pagination, page};
 use super::parameters::{DeadLetterInPath, Parameters};
 use super::{Gateway, Problem};
 
-/// The filter and pagination parameters of the dead-letter list.
+/// The filters of the dead-letter list.
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-#[serde(deny_unknown_fields)]
 pub struct DeadLetterQuery {
     /// Only list dead letters from this source queue.
     queue: Option<String>,
     /// The dead-letter queue to read. Defaults to `dead-letter`.
     #[serde(rename = "in")]
     rests_in: Option<String>,
-    /// Pagination cursor, taken from the `Link` header of the previous page.
-    after: Option<String>,
-    /// Maximum number of items per page.
-    #[param(value_type = Option<u32>, minimum = 1, maximum = 1000)]
-    limit: Option<String>,
 }
 
 /// Lists dead letters, oldest first.
 #[utoipa::path(
     get, path = "/dead-letters", tag = "dead letters", operation_id = "listDeadLetters",
-    params(DeadLetterQuery),
-    responses(
-        (status = OK, description = "Dead letters, oldest first", body = Vec<MessageRecord>,
-            headers(("Link" = String, description = "The URL of the next page, if there may be one"))),
-        ErrorResponses,
-    ),
+    params(DeadLetterQuery, Pagination),
+    responses((status = OK, description = "Dead letters, oldest first", body = Vec<MessageRecord>)),
 )]
 pub async fn list(
     State(gateway): State<Gateway>,
     caller: Caller,
     Parameters(wanted): Parameters<DeadLetterQuery>,
+    Parameters(pagination): Parameters<Pagination>,
 ) -> Result<Response, Problem> {
-    let DeadLetterQuery { queue, rests_in, after, limit } = wanted;
+    let DeadLetterQuery { queue, rests_in } = wanted;
     let letters = rests_in.as_deref().map_or_else(|| Ok(QueueName::dead_letter()), handfast_client::queue_name);
     let letters = letters.map_err(|error| Problem::malformed(format!("in: {error}")))?;
     let from = queue.as_deref().map(handfast_client::queue_name).transpose();
     let from = from.map_err(|error| Problem::malformed(format!("queue: {error}")))?;
-    let pagination = Pagination { after, limit };
     let came_from = |peeked: &PeekedMessage| match (&from, &peeked.message.message.dead_letter) {
         (Some(queue), Some(letter)) => letter.queue == *queue,
         (from, _) => from.is_none(),
@@ -67,12 +55,7 @@ pub async fn list(
     let _page = gateway.pages.take(caller.user(), 1).await;
     let client = caller.client().await?;
     let seen = peek_page(&client, &letters, &pagination, PeekOptions::new(), came_from).await?;
-    let next = seen.next.map(|next| {
-        let mut parameters = pagination.next(next.to_string());
-        parameters.extend(queue.map(|queue| ("queue", queue)));
-        parameters.extend(rests_in.map(|rests_in| ("in", rests_in)));
-        parameters
-    });
+    let next = seen.next.map(|next| pagination.next_with(next.to_string(), [("queue", queue), ("in", rests_in)]));
     Ok(page(&seen.records, next))
 }
 
@@ -80,10 +63,7 @@ pub async fn list(
 #[utoipa::path(
     get, path = "/dead-letters/{id}", tag = "dead letters", operation_id = "showDeadLetter",
     params(DeadLetterInPath),
-    responses(
-        (status = OK, description = "The dead letter", body = MessageRecord),
-        ErrorResponses,
-    ),
+    responses((status = OK, description = "The dead letter", body = MessageRecord)),
 )]
 pub async fn show(caller: Caller, DeadLetterInPath(id): DeadLetterInPath) -> Result<Json<MessageRecord>, Problem> {
     let letter = caller.client().await?.dead_letter(MessageId::of_dead_letter(&id)).await?;
@@ -94,10 +74,7 @@ pub async fn show(caller: Caller, DeadLetterInPath(id): DeadLetterInPath) -> Res
 #[utoipa::path(
     delete, path = "/dead-letters/{id}", tag = "dead letters", operation_id = "discardDeadLetter",
     params(DeadLetterInPath),
-    responses(
-        (status = OK, description = "The dead letter was deleted", body = DeadLettersDiscarded),
-        ErrorResponses,
-    ),
+    responses((status = OK, description = "The dead letter was deleted", body = DeadLettersDiscarded)),
 )]
 pub async fn remove(
     caller: Caller,
@@ -110,10 +87,7 @@ pub async fn remove(
 /// Counts dead letters by cause.
 #[utoipa::path(
     get, path = "/dead-letters/groups", tag = "dead letters", operation_id = "listDeadLetterGroups",
-    responses(
-        (status = OK, description = "One group per cause, largest first", body = Vec<DeadLetterGroupRecord>),
-        ErrorResponses,
-    ),
+    responses((status = OK, description = "One group per cause, largest first", body = Vec<DeadLetterGroupRecord>)),
 )]
 pub async fn groups(caller: Caller) -> Result<Json<Vec<DeadLetterGroupRecord>>, Problem> {
     let mut groups = caller.client().await?.dead_letter_groups().await?.groups;
@@ -135,19 +109,11 @@ pub struct Return {
 #[utoipa::path(
     post, path = "/dead-letters/return", tag = "dead letters", operation_id = "returnDeadLetters",
     request_body = Return,
-    responses(
-        (status = OK, description = "The dead letters were returned", body = DeadLettersReturned),
-        ErrorResponses,
-    ),
+    responses((status = OK, description = "The dead letters were returned", body = DeadLettersReturned)),
 )]
-pub async fn return_letters(
-    State(gateway): State<Gateway>,
-    caller: Caller,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<Json<DeadLettersReturned>, Problem> {
+pub async fn return_letters(caller: Caller, body: RequestBody) -> Result<Json<DeadLettersReturned>, Problem> {
     const EXAMPLE: &str = r#"{"group": "7c1e0a92b3"} or {"ids": ["ID"], "to": "orders"}"#;
-    let Return { ids, group, to } = gateway.bodies.json(caller.user(), &headers, body, EXAMPLE).await?;
+    let Return { ids, group, to } = body.json(EXAMPLE).await?;
     let client = caller.client().await?;
     let returned = match group {
         Some(group) if ids.is_empty() => {
@@ -176,19 +142,11 @@ pub struct Discard {
 #[utoipa::path(
     post, path = "/dead-letters/discard", tag = "dead letters", operation_id = "discardDeadLetters",
     request_body = Discard,
-    responses(
-        (status = OK, description = "The dead letters were deleted", body = DeadLettersDiscarded),
-        ErrorResponses,
-    ),
+    responses((status = OK, description = "The dead letters were deleted", body = DeadLettersDiscarded)),
 )]
-pub async fn discard(
-    State(gateway): State<Gateway>,
-    caller: Caller,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<Json<DeadLettersDiscarded>, Problem> {
+pub async fn discard(caller: Caller, body: RequestBody) -> Result<Json<DeadLettersDiscarded>, Problem> {
     const EXAMPLE: &str = r#"{"group": "7c1e0a92b3"}"#;
-    let Discard { group } = gateway.bodies.json(caller.user(), &headers, body, EXAMPLE).await?;
+    let Discard { group } = body.json(EXAMPLE).await?;
     if group.is_empty() {
         return Err(Problem::malformed(format!("specify the group, as in {EXAMPLE}")));
     }

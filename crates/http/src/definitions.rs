@@ -1,9 +1,7 @@
 //! The routes that export and apply the server's definitions.
 
 use axum::Json;
-use axum::body::Body;
-use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use handfast_client::RefusalCode;
 use handfast_definitions::{DefinitionsError, Plan};
@@ -11,19 +9,15 @@ use handfast_json::DefinitionsApplied;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-use super::body::Content;
+use super::Problem;
+use super::body::{Content, RequestBody};
 use super::caller::Caller;
-use super::openapi::ErrorResponses;
 use super::parameters::{Parameters, flag};
-use super::{Gateway, Problem};
 
 /// Exports users, permissions, queues, subscriptions, remotes and resources, without secrets.
 #[utoipa::path(
     get, path = "/definitions", tag = "operation", operation_id = "exportDefinitions",
-    responses(
-        (status = OK, description = "The file of definitions", body = String, content_type = "application/toml"),
-        ErrorResponses,
-    ),
+    responses((status = OK, description = "The file of definitions", body = String, content_type = "application/toml")),
 )]
 pub async fn export(caller: Caller) -> Result<Response, Problem> {
     let text = handfast_definitions::export(&caller.client().await?).await?;
@@ -33,7 +27,7 @@ pub async fn export(caller: Caller) -> Result<Response, Problem> {
 /// The parameters of applying a file.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+#[serde(rename_all = "kebab-case")]
 pub struct ApplyQuery {
     /// Only list the changes.
     #[param(value_type = Option<bool>)]
@@ -45,22 +39,17 @@ pub struct ApplyQuery {
     post, path = "/definitions", tag = "operation", operation_id = "applyDefinitions",
     params(ApplyQuery),
     request_body(content = String, content_type = "application/toml"),
-    responses(
-        (status = OK, description = "The changes that were made, or would be", body = DefinitionsApplied),
-        ErrorResponses,
-    ),
+    responses((status = OK, description = "The changes that were made, or would be", body = DefinitionsApplied)),
 )]
 pub async fn apply(
-    State(gateway): State<Gateway>,
     caller: Caller,
     Parameters(wanted): Parameters<ApplyQuery>,
-    headers: HeaderMap,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Json<DefinitionsApplied>, Problem> {
     let dry_run = flag("dry-run", wanted.dry_run.as_deref())?;
     // Parsing takes much more memory than the file, and precedes any check of permissions.
     let content = if caller.is_administrator() { Content::Definitions } else { Content::Json };
-    let file = gateway.bodies.take(caller.user(), content, &headers, body).await?;
+    let file = body.take(content).await?;
     let client = caller.client().await?;
     let plan = Plan::new(&client, &file.bytes).await?;
     let changes =

@@ -10,7 +10,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::caller::{Caller, SessionWatch};
-use super::openapi::{ErrorResponses, TransactionHeaders};
+use super::openapi::TransactionHeaders;
 use super::parameters::TransactionInPath;
 use super::transaction_table::not_open;
 use super::transactions::active;
@@ -26,10 +26,7 @@ pub struct TransactionExported {
 #[utoipa::path(
     post, path = "/transactions/{id}/export", tag = "transactions", operation_id = "export",
     params(TransactionInPath, TransactionHeaders),
-    responses(
-        (status = OK, description = "The token", body = TransactionExported),
-        ErrorResponses,
-    ),
+    responses((status = OK, description = "The token", body = TransactionExported)),
 )]
 pub async fn export(
     State(gateway): State<Gateway>,
@@ -54,7 +51,6 @@ pub async fn export(
                 ("Handfast-Transaction" = String, description = "The ID for the dependent's requests, such as ID.1"),
                 ("Handfast-Deadline" = String, description = "The time at which the transaction times out"),
             )),
-        ErrorResponses,
     ),
 )]
 pub async fn join(State(gateway): State<Gateway>, caller: Caller, headers: HeaderMap) -> Result<Response, Problem> {
@@ -75,7 +71,6 @@ pub async fn join(State(gateway): State<Gateway>, caller: Caller, headers: Heade
     params(TransactionInPath, TransactionHeaders),
     responses(
         (status = OK, description = "The dependent has finished, and the owner decides", body = TransactionOutcome),
-        ErrorResponses,
     ),
 )]
 pub async fn finish(

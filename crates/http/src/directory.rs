@@ -1,9 +1,7 @@
 //! The routes that create, join and leave a directory, and that find its public queues.
 
 use axum::Json;
-use axum::body::Body;
-use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use handfast_admin::prelude::*;
 use handfast_client::QueueName;
@@ -15,11 +13,11 @@ use handfast_server::wall_clock;
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 
+use super::Problem;
+use super::body::RequestBody;
 use super::caller::Caller;
-use super::openapi::ErrorResponses;
 use super::pages::{Pagination, page};
 use super::parameters::{Parameters, parsed};
-use super::{Gateway, Problem};
 
 /// A new directory, or a new machine, and its site.
 #[derive(Debug, Default, Deserialize, ToSchema)]
@@ -53,11 +51,6 @@ pub struct PublicQueueSearch {
     site: Option<String>,
     /// The name of the queue's machine.
     machine: Option<String>,
-    /// Pagination cursor, taken from the `Link` header of the previous page.
-    after: Option<String>,
-    /// Maximum number of items per page.
-    #[param(value_type = Option<u32>, minimum = 1, maximum = 1000)]
-    limit: Option<String>,
 }
 
 pub async fn change(caller: &Caller, change: DirectoryChange) -> Result<Json<DirectoryChanged>, Problem> {
@@ -68,7 +61,7 @@ pub async fn change(caller: &Caller, change: DirectoryChange) -> Result<Json<Dir
 /// Returns the directory's name and founder, and the age of its documents.
 #[utoipa::path(
     get, path = "/directory", tag = "directory", operation_id = "showDirectory",
-    responses((status = OK, description = "The directory as this server knows it", body = DirectoryRecord), ErrorResponses),
+    responses((status = OK, description = "The directory as this server knows it", body = DirectoryRecord)),
 )]
 pub async fn show(caller: Caller) -> Result<Json<DirectoryRecord>, Problem> {
     let client = caller.client().await?;
@@ -80,16 +73,11 @@ pub async fn show(caller: Caller) -> Result<Json<DirectoryRecord>, Problem> {
 #[utoipa::path(
     put, path = "/directory", tag = "directory", operation_id = "createDirectory",
     request_body = NameAndSite,
-    responses((status = OK, description = "The directory was created", body = DirectoryChanged), ErrorResponses),
+    responses((status = OK, description = "The directory was created", body = DirectoryChanged)),
 )]
-pub async fn create(
-    State(gateway): State<Gateway>,
-    caller: Caller,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<Json<DirectoryChanged>, Problem> {
+pub async fn create(caller: Caller, body: RequestBody) -> Result<Json<DirectoryChanged>, Problem> {
     const EXAMPLE: &str = r#"{"name": "acme", "site": "plant"}"#;
-    let NameAndSite { name, site } = gateway.bodies.json(caller.user(), &headers, body, EXAMPLE).await?;
+    let NameAndSite { name, site } = body.json(EXAMPLE).await?;
     change(&caller, DirectoryChange::Create { name: name.parse()?, site: site.parse()? }).await
 }
 
@@ -97,16 +85,11 @@ pub async fn create(
 #[utoipa::path(
     post, path = "/directory/invitations", tag = "directory", operation_id = "inviteMachine",
     request_body = NameAndSite,
-    responses((status = CREATED, description = "The token, which is never shown again", body = InvitationRecord), ErrorResponses),
+    responses((status = CREATED, description = "The token, which is never shown again", body = InvitationRecord)),
 )]
-pub async fn invite(
-    State(gateway): State<Gateway>,
-    caller: Caller,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<Response, Problem> {
+pub async fn invite(caller: Caller, body: RequestBody) -> Result<Response, Problem> {
     const EXAMPLE: &str = r#"{"name": "shop-b", "site": "berlin"}"#;
-    let NameAndSite { name, site } = gateway.bodies.json(caller.user(), &headers, body, EXAMPLE).await?;
+    let NameAndSite { name, site } = body.json(EXAMPLE).await?;
     let invitation = caller.client().await?.invite_machine(&name, &site).await?;
     let record = Json(InvitationRecord::new(&name, &invitation));
     Ok((StatusCode::CREATED, [(header::CACHE_CONTROL, "no-store")], record).into_response())
@@ -116,16 +99,11 @@ pub async fn invite(
 #[utoipa::path(
     post, path = "/directory/join", tag = "directory", operation_id = "joinDirectory",
     request_body = DirectoryToJoin,
-    responses((status = OK, description = "The server has joined", body = DirectoryChanged), ErrorResponses),
+    responses((status = OK, description = "The server has joined", body = DirectoryChanged)),
 )]
-pub async fn join(
-    State(gateway): State<Gateway>,
-    caller: Caller,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<Json<DirectoryChanged>, Problem> {
+pub async fn join(caller: Caller, body: RequestBody) -> Result<Json<DirectoryChanged>, Problem> {
     const EXAMPLE: &str = r#"{"url": "https://hub:1801", "token": "hfd_..."}"#;
-    let DirectoryToJoin { url, token, site } = gateway.bodies.json(caller.user(), &headers, body, EXAMPLE).await?;
+    let DirectoryToJoin { url, token, site } = body.json(EXAMPLE).await?;
     let admission = match (token, site) {
         (Some(token), None) => Admission::Token(JoinToken::new(&token)?),
         (None, Some(site)) => Admission::Site(site.parse()?),
@@ -139,7 +117,7 @@ pub async fn join(
 /// Takes this server out of its directory. It fails while messages wait for other machines.
 #[utoipa::path(
     post, path = "/directory/leave", tag = "directory", operation_id = "leaveDirectory",
-    responses((status = OK, description = "The server has left", body = DirectoryChanged), ErrorResponses),
+    responses((status = OK, description = "The server has left", body = DirectoryChanged)),
 )]
 pub async fn leave(caller: Caller) -> Result<Json<DirectoryChanged>, Problem> {
     change(&caller, DirectoryChange::Leave).await
@@ -148,7 +126,7 @@ pub async fn leave(caller: Caller) -> Result<Json<DirectoryChanged>, Problem> {
 /// Lets a server that was restored from a backup publish and deliver again.
 #[utoipa::path(
     post, path = "/directory/adopt", tag = "directory", operation_id = "adoptDirectory",
-    responses((status = OK, description = "The server publishes again", body = DirectoryChanged), ErrorResponses),
+    responses((status = OK, description = "The server publishes again", body = DirectoryChanged)),
 )]
 pub async fn adopt(caller: Caller) -> Result<Json<DirectoryChanged>, Problem> {
     change(&caller, DirectoryChange::Adopt).await
@@ -157,19 +135,18 @@ pub async fn adopt(caller: Caller) -> Result<Json<DirectoryChanged>, Problem> {
 /// Lists the public queues of all machines, ordered by machine and then by name.
 #[utoipa::path(
     get, path = "/public-queues", tag = "directory", operation_id = "findQueues",
-    params(PublicQueueSearch),
+    params(PublicQueueSearch, Pagination),
     responses(
-        (status = OK, description = "The queues; a page can be short although more follow", body = Vec<PublicQueueRecord>,
-            headers(("Link" = String, description = "The URL of the next page, if there may be one"))),
-        ErrorResponses,
+        (status = OK, description = "The queues; a page can be short although more follow",
+            body = Vec<PublicQueueRecord>),
     ),
 )]
 pub async fn find_queues(
     caller: Caller,
     Parameters(search): Parameters<PublicQueueSearch>,
+    Parameters(pagination): Parameters<Pagination>,
 ) -> Result<Response, Problem> {
-    let PublicQueueSearch { text, r#type, site, machine, after, limit } = search;
-    let pagination = Pagination { after, limit };
+    let PublicQueueSearch { text, r#type, site, machine } = search;
     let query = QueueQuery {
         text: text.clone().unwrap_or_default(),
         r#type: r#type.clone(),

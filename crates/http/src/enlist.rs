@@ -13,7 +13,7 @@ use utoipa::{IntoParams, ToSchema};
 
 use super::caller::Caller;
 use super::limits::TRANSACTION_TIMEOUT_MAX;
-use super::openapi::{ErrorResponses, TransactionHeaders};
+use super::openapi::TransactionHeaders;
 use super::parameters::{Parameters, TransactionInPath, duration};
 use super::transaction_table::{InUse, not_open};
 use super::{Gateway, Problem};
@@ -69,10 +69,7 @@ pub struct Prepared {
 #[utoipa::path(
     post, path = "/transactions/{id}/enlist", tag = "transactions", operation_id = "enlist",
     params(TransactionInPath, EnlistQuery, TransactionHeaders),
-    responses(
-        (status = OK, description = "The resource is enlisted", body = Enlisted),
-        ErrorResponses,
-    ),
+    responses((status = OK, description = "The resource is enlisted", body = Enlisted)),
 )]
 pub async fn enlist(
     State(gateway): State<Gateway>,
@@ -132,10 +129,7 @@ async fn enlist_database(
 #[utoipa::path(
     post, path = "/transactions/{id}/prepare", tag = "transactions", operation_id = "prepare",
     params(TransactionInPath, TransactionHeaders),
-    responses(
-        (status = OK, description = "The transaction commits if the database does", body = Prepared),
-        ErrorResponses,
-    ),
+    responses((status = OK, description = "The transaction commits if the database does", body = Prepared)),
 )]
 pub async fn prepare(
     State(gateway): State<Gateway>,

@@ -18,7 +18,6 @@ use tokio::sync::watch;
 
 use super::caller::Caller;
 use super::limits::{EVENTS_EVERY, EVENTS_SHARE, PAGE_MAX};
-use super::openapi::ErrorResponses;
 use super::operation::transactions_after;
 use super::session_permits::SessionPermit;
 use super::{Gateway, Problem};
@@ -49,7 +48,6 @@ struct LastSent {
     responses(
         (status = OK, description = "The events `queue`, `queue-deleted` and `in-doubt`", body = String,
             content_type = "text/event-stream"),
-        ErrorResponses,
     ),
 )]
 pub async fn events(State(gateway): State<Gateway>, caller: Caller) -> Result<Response, Problem> {

@@ -5,9 +5,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use axum::Json;
-use axum::body::Body;
 use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::StatusCode;
 use handfast_admin::prelude::*;
 use handfast_admin::{Force, TransactionFilter, TransactionName};
 use handfast_client::{Fate, Handfast, PeekOptions, RefusalCode, RequestError};
@@ -19,9 +18,8 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 use utoipa::ToSchema;
 
-use super::body::Content;
+use super::body::{Content, RequestBody};
 use super::caller::Caller;
-use super::openapi::ErrorResponses;
 use super::{Gateway, Problem};
 
 /// The longest wait for work that is under way. A test may keep a transaction open on purpose.
@@ -31,7 +29,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Rolls back all transactions, and deletes all queues, messages, resources, producers and idempotency keys.
 #[utoipa::path(
     post, path = "/test/reset", tag = "operation", operation_id = "resetTestServer",
-    responses((status = NO_CONTENT, description = "The server is empty"), ErrorResponses),
+    responses((status = NO_CONTENT, description = "The server is empty")),
 )]
 pub async fn reset(State(gateway): State<Gateway>, caller: Caller) -> Result<StatusCode, Problem> {
     let forget = Request::Queue(leader::Request::ForgetSenders);
@@ -77,16 +75,11 @@ async fn delete_all(client: &Handfast) -> Result<(), RequestError> {
 #[utoipa::path(
     post, path = "/test/definitions", tag = "operation", operation_id = "applyTestDefinitions",
     request_body(content = String, content_type = "application/toml"),
-    responses((status = NO_CONTENT, description = "The queues exist"), ErrorResponses),
+    responses((status = NO_CONTENT, description = "The queues exist")),
 )]
-pub async fn define(
-    State(gateway): State<Gateway>,
-    caller: Caller,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<StatusCode, Problem> {
+pub async fn define(caller: Caller, body: RequestBody) -> Result<StatusCode, Problem> {
     let content = if caller.is_administrator() { Content::Definitions } else { Content::Json };
-    let (file, client) = (gateway.bodies.take(caller.user(), content, &headers, body).await?, caller.client().await?);
+    let (file, client) = (body.take(content).await?, caller.client().await?);
     Plan::for_test(&client, &file.bytes).await?.apply(&client).await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -109,16 +102,10 @@ pub struct Backlog {
 #[utoipa::path(
     post, path = "/test/settle", tag = "operation", operation_id = "settleTestServer",
     request_body(content = DrainedQueues),
-    responses((status = OK, description = "What is left to process", body = Backlog), ErrorResponses),
+    responses((status = OK, description = "What is left to process", body = Backlog)),
 )]
-pub async fn settle(
-    State(gateway): State<Gateway>,
-    caller: Caller,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<Json<Backlog>, Problem> {
-    let DrainedQueues { queues } =
-        gateway.bodies.json(caller.user(), &headers, body, r#"{"queues": ["orders"]}"#).await?;
+pub async fn settle(caller: Caller, body: RequestBody) -> Result<Json<Backlog>, Problem> {
+    let DrainedQueues { queues } = body.json(r#"{"queues": ["orders"]}"#).await?;
     let (client, mut names) = (caller.client().await?, BTreeSet::new());
     for name in &queues {
         let queue = client.queue(name).await?;

@@ -1,9 +1,6 @@
 //! The routes that manage OpenID Connect issuers, and the users and groups of their accounts.
 
 use axum::Json;
-use axum::body::Body;
-use axum::extract::State;
-use axum::http::HeaderMap;
 use axum::response::{IntoResponse, Response};
 use handfast_admin::IssuerSettings;
 use handfast_admin::prelude::*;
@@ -11,11 +8,11 @@ use handfast_json::{IssuerChanged, IssuerRecord, UserChanged};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
+use super::Problem;
+use super::body::RequestBody;
 use super::caller::Caller;
-use super::openapi::ErrorResponses;
 use super::parameters::{GroupInPath, IssuerInPath, SubjectInPath, UserInPath, ValueInPath};
 use super::users::changed;
-use super::{Gateway, Problem};
 
 /// The settings of an issuer.
 #[derive(Debug, Default, Deserialize, ToSchema)]
@@ -39,7 +36,7 @@ pub struct IssuerToAdd {
 /// Lists the issuers with their accounts and mapped groups.
 #[utoipa::path(
     get, path = "/issuers", tag = "users", operation_id = "listIssuers",
-    responses((status = OK, description = "The issuers", body = Vec<IssuerRecord>), ErrorResponses),
+    responses((status = OK, description = "The issuers", body = Vec<IssuerRecord>)),
 )]
 pub async fn list(caller: Caller) -> Result<Json<Vec<IssuerRecord>>, Problem> {
     Ok(Json(caller.client().await?.issuers().await?.into_iter().map(IssuerRecord::from).collect()))
@@ -50,18 +47,11 @@ pub async fn list(caller: Caller) -> Result<Json<Vec<IssuerRecord>>, Problem> {
     put, path = "/issuers/{issuer}", tag = "users", operation_id = "addIssuer",
     params(IssuerInPath),
     request_body = IssuerToAdd,
-    responses((status = OK, description = "The issuer has these settings", body = IssuerChanged), ErrorResponses),
+    responses((status = OK, description = "The issuer has these settings", body = IssuerChanged)),
 )]
-pub async fn add(
-    State(gateway): State<Gateway>,
-    caller: Caller,
-    IssuerInPath(issuer): IssuerInPath,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<Response, Problem> {
+pub async fn add(caller: Caller, IssuerInPath(issuer): IssuerInPath, body: RequestBody) -> Result<Response, Problem> {
     const EXAMPLE: &str = r#"{"url": "https://id.example.org", "audience": "handfast"}"#;
-    let IssuerToAdd { url, audience, console_client, groups_claim, ca, bare_client_ids } =
-        gateway.bodies.json(caller.user(), &headers, body, EXAMPLE).await?;
+    let IssuerToAdd { url, audience, console_client, groups_claim, ca, bare_client_ids } = body.json(EXAMPLE).await?;
     let mut settings = IssuerSettings::new(url, audience);
     (settings.console_client, settings.groups_claim, settings.ca) = (console_client, groups_claim, ca);
     settings.bare_client_ids = bare_client_ids;
@@ -73,7 +63,7 @@ pub async fn add(
 #[utoipa::path(
     delete, path = "/issuers/{issuer}", tag = "users", operation_id = "removeIssuer",
     params(IssuerInPath),
-    responses((status = OK, description = "The issuer was removed", body = IssuerChanged), ErrorResponses),
+    responses((status = OK, description = "The issuer was removed", body = IssuerChanged)),
 )]
 pub async fn remove(caller: Caller, IssuerInPath(issuer): IssuerInPath) -> Result<Response, Problem> {
     caller.client().await?.remove_issuer(&issuer).await?;
@@ -84,7 +74,7 @@ pub async fn remove(caller: Caller, IssuerInPath(issuer): IssuerInPath) -> Resul
 #[utoipa::path(
     put, path = "/users/{user}/oidc/{issuer}/{subject}", tag = "users", operation_id = "bindSubject",
     params(UserInPath, IssuerInPath, SubjectInPath),
-    responses((status = OK, description = "The subject is bound", body = UserChanged), ErrorResponses),
+    responses((status = OK, description = "The subject is bound", body = UserChanged)),
 )]
 pub async fn bind(
     caller: Caller,
@@ -100,7 +90,7 @@ pub async fn bind(
 #[utoipa::path(
     delete, path = "/users/{user}/oidc/{issuer}/{subject}", tag = "users", operation_id = "unbindSubject",
     params(UserInPath, IssuerInPath, SubjectInPath),
-    responses((status = OK, description = "The subject is unbound", body = UserChanged), ErrorResponses),
+    responses((status = OK, description = "The subject is unbound", body = UserChanged)),
 )]
 pub async fn unbind(
     caller: Caller,
@@ -116,7 +106,7 @@ pub async fn unbind(
 #[utoipa::path(
     put, path = "/groups/{group}/oidc/{issuer}/{value}", tag = "users", operation_id = "mapGroup",
     params(GroupInPath, IssuerInPath, ValueInPath),
-    responses((status = OK, description = "The value is mapped", body = UserChanged), ErrorResponses),
+    responses((status = OK, description = "The value is mapped", body = UserChanged)),
 )]
 pub async fn map(
     caller: Caller,
@@ -132,7 +122,7 @@ pub async fn map(
 #[utoipa::path(
     delete, path = "/groups/{group}/oidc/{issuer}/{value}", tag = "users", operation_id = "unmapGroup",
     params(GroupInPath, IssuerInPath, ValueInPath),
-    responses((status = OK, description = "The value is unmapped", body = UserChanged), ErrorResponses),
+    responses((status = OK, description = "The value is unmapped", body = UserChanged)),
 )]
 pub async fn unmap(
     caller: Caller,

@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 use tokio::time::timeout;
 
 use super::caller::Caller;
-use super::openapi::{ErrorResponses, TransactionHeaders};
+use super::openapi::TransactionHeaders;
 use super::parameters::TransactionInPath;
 use super::transaction_table::not_open;
 use super::{Gateway, Problem};
@@ -43,10 +43,7 @@ impl Lease {
 #[utoipa::path(
     post, path = "/transactions/{id}/renew", tag = "transactions", operation_id = "renewLease",
     params(TransactionInPath, TransactionHeaders),
-    responses(
-        (status = NO_CONTENT, description = "The lease is renewed, and the transaction has not rolled back"),
-        ErrorResponses,
-    ),
+    responses((status = NO_CONTENT, description = "The lease is renewed, and the transaction has not rolled back")),
 )]
 pub async fn renew(
     State(gateway): State<Gateway>,

@@ -118,7 +118,7 @@ pub fn routes(sessions: Sessions, body_bytes_max: usize, is_for_tests: bool) -> 
             routes.routes(routes!(fixtures::reset)).routes(routes!(fixtures::define)).routes(routes!(fixtures::settle));
     }
     let (routes, description) = routes.split_for_parts();
-    let description = openapi::to_json(&description);
+    let description = openapi::to_json(description);
     let (accepted, description) = (Arc::new(AcceptedByRoute::of(&description)), description.to_string().into());
     let bodies = Arc::new(BodyReader::new(body_bytes_max));
     let gateway = Gateway {

@@ -1,9 +1,6 @@
 //! The routes that list and change the machines of the directory, and that find the way to one.
 
 use axum::Json;
-use axum::body::Body;
-use axum::extract::State;
-use axum::http::HeaderMap;
 use axum::response::Response;
 use handfast_admin::prelude::*;
 use handfast_client::directory::{
@@ -13,12 +10,12 @@ use handfast_json::{DirectoryChanged, MachineRecord, RouteRecord};
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 
+use super::Problem;
+use super::body::RequestBody;
 use super::caller::Caller;
 use super::directory::change;
-use super::openapi::ErrorResponses;
 use super::pages::{Pagination, page};
 use super::parameters::{MachineInPath, NetworkInPath, Parameters, SiteInPath, parsed};
-use super::{Gateway, Problem};
 
 /// New properties of a machine. Those that are absent keep their values.
 #[derive(Debug, Default, Deserialize, ToSchema)]
@@ -45,7 +42,6 @@ pub struct AddressToSet {
 /// The source of a route.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-#[serde(deny_unknown_fields)]
 pub struct RouteSource {
     /// The machine at which the way begins. The default is this server.
     from: Option<String>,
@@ -59,11 +55,7 @@ pub fn machine_names(names: Vec<String>) -> Result<Vec<MachineName>, DirectoryIn
 #[utoipa::path(
     get, path = "/machines", tag = "directory", operation_id = "listMachines",
     params(Pagination),
-    responses(
-        (status = OK, description = "The machines", body = Vec<MachineRecord>,
-            headers(("Link" = String, description = "The URL of the next page, if there may be one"))),
-        ErrorResponses,
-    ),
+    responses((status = OK, description = "The machines", body = Vec<MachineRecord>)),
 )]
 pub async fn list(caller: Caller, Parameters(pagination): Parameters<Pagination>) -> Result<Response, Problem> {
     let found = caller.client().await?.machines_page(pagination.after.as_deref(), pagination.limit()?).await?;
@@ -76,17 +68,15 @@ pub async fn list(caller: Caller, Parameters(pagination): Parameters<Pagination>
     patch, path = "/machines/{machine}", tag = "directory", operation_id = "setMachine",
     params(MachineInPath),
     request_body = MachineToSet,
-    responses((status = OK, description = "The machine was changed", body = DirectoryChanged), ErrorResponses),
+    responses((status = OK, description = "The machine was changed", body = DirectoryChanged)),
 )]
 pub async fn set(
-    State(gateway): State<Gateway>,
     caller: Caller,
     MachineInPath(name): MachineInPath,
-    headers: HeaderMap,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Json<DirectoryChanged>, Problem> {
     const EXAMPLE: &str = r#"{"router": true}"#;
-    let given: MachineToSet = gateway.bodies.json(caller.user(), &headers, body, EXAMPLE).await?;
+    let given: MachineToSet = body.json(EXAMPLE).await?;
     let changes = MachineChange {
         site: parsed("site", given.site.as_deref())?,
         router: given.router,
@@ -100,7 +90,7 @@ pub async fn set(
 #[utoipa::path(
     delete, path = "/machines/{machine}", tag = "directory", operation_id = "removeMachine",
     params(MachineInPath),
-    responses((status = OK, description = "The machine was removed", body = DirectoryChanged), ErrorResponses),
+    responses((status = OK, description = "The machine was removed", body = DirectoryChanged)),
 )]
 pub async fn remove(caller: Caller, MachineInPath(name): MachineInPath) -> Result<Json<DirectoryChanged>, Problem> {
     change(&caller, DirectoryChange::RemoveMachine(machine_name(name)?)).await
@@ -110,7 +100,7 @@ pub async fn remove(caller: Caller, MachineInPath(name): MachineInPath) -> Resul
 #[utoipa::path(
     get, path = "/machines/{machine}/route", tag = "directory", operation_id = "findRoute",
     params(MachineInPath, RouteSource),
-    responses((status = OK, description = "The way, also if it is not complete", body = RouteRecord), ErrorResponses),
+    responses((status = OK, description = "The way, also if it is not complete", body = RouteRecord)),
 )]
 pub async fn route(
     caller: Caller,
@@ -125,17 +115,15 @@ pub async fn route(
     put, path = "/directory/addresses/{network}", tag = "directory", operation_id = "setAddress",
     params(NetworkInPath),
     request_body = AddressToSet,
-    responses((status = OK, description = "The address was set", body = DirectoryChanged), ErrorResponses),
+    responses((status = OK, description = "The address was set", body = DirectoryChanged)),
 )]
 pub async fn set_address(
-    State(gateway): State<Gateway>,
     caller: Caller,
     NetworkInPath(network): NetworkInPath,
-    headers: HeaderMap,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Json<DirectoryChanged>, Problem> {
     const EXAMPLE: &str = r#"{"url": "https://shop-b:1801"}"#;
-    let AddressToSet { url } = gateway.bodies.json(caller.user(), &headers, body, EXAMPLE).await?;
+    let AddressToSet { url } = body.json(EXAMPLE).await?;
     change(&caller, DirectoryChange::SetAddress(MachineAddress { network: network.parse()?, url })).await
 }
 
@@ -143,7 +131,7 @@ pub async fn set_address(
 #[utoipa::path(
     delete, path = "/directory/addresses/{network}", tag = "directory", operation_id = "removeAddress",
     params(NetworkInPath),
-    responses((status = OK, description = "The machine is not in the network", body = DirectoryChanged), ErrorResponses),
+    responses((status = OK, description = "The machine is not in the network", body = DirectoryChanged)),
 )]
 pub async fn remove_address(
     caller: Caller,
@@ -156,7 +144,7 @@ pub async fn remove_address(
 #[utoipa::path(
     post, path = "/directory/move/{site}", tag = "directory", operation_id = "moveMachine",
     params(SiteInPath),
-    responses((status = OK, description = "The machine is in the site", body = DirectoryChanged), ErrorResponses),
+    responses((status = OK, description = "The machine is in the site", body = DirectoryChanged)),
 )]
 pub async fn move_to_site(caller: Caller, SiteInPath(site): SiteInPath) -> Result<Json<DirectoryChanged>, Problem> {
     change(&caller, DirectoryChange::MoveToSite(site.parse()?)).await

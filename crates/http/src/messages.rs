@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use axum::Json;
-use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, StatusCode};
 use axum::response::{IntoResponse, Response};
@@ -13,15 +12,15 @@ use handfast_client::{
 use handfast_import::Messages;
 use handfast_json::{MessageRecord, MessageSent};
 use handfast_protocol::limits::CHUNK_BYTES_MAX;
-use handfast_protocol::{QueueName, TRACE_HEADERS, Timestamp, UserId, parse_duration};
+use handfast_protocol::{QueueName, TRACE_HEADERS, Timestamp, parse_duration};
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-use super::body::{BodyReader, Content, ReservedBody, has_content_type};
+use super::body::{Content, RequestBody, ReservedBody, has_content_type};
 use super::caller::Caller;
 use super::delivery_options::{delivery_options, wait_reached};
 use super::limits::{PAGE_BYTES_AIM, RECORDS_MAX, SCANNED_MAX, TRACED_BATCH_BYTES_MAX, WAIT_MAX};
-use super::openapi::{ErrorResponses, MessageHeaders, MessageToSend, RawBody, TransactionHeaders};
+use super::openapi::{MessageHeaders, MessageToSend, RawBody, TransactionHeaders};
 use super::pages::{Pagination, page};
 use super::parameters::{Parameters, QueueInPath, QueueToRead, duration};
 use super::properties::{header_text, is_express, order_key, properties, refuse_properties, traced};
@@ -75,17 +74,15 @@ impl Scheduling {
 
 /// Reads a request body as a single message or as a batch.
 pub async fn read_messages(
-    bodies: &BodyReader,
-    user: UserId,
     scheduling: &Scheduling,
     headers: &HeaderMap,
-    body: Body,
+    body: RequestBody,
 ) -> Result<RequestMessages, Problem> {
     let for_all = scheduling.options()?;
     if !has_content_type(headers, MANY) {
         let (properties, key, delivery) = (properties(headers)?, order_key(headers)?, delivery_options(headers)?);
         let properties = traced(properties, headers);
-        let taken = bodies.take(user, Content::Message, headers, body).await?;
+        let taken = body.take(Content::Message).await?;
         let message = Message { properties, body: taken.bytes.clone() };
         return Ok(RequestMessages {
             messages: vec![message],
@@ -97,7 +94,7 @@ pub async fn read_messages(
         headers,
         "a JSON batch carries properties as fields, such as \"label\" and \"key\"; omit the header",
     )?;
-    let taken = bodies.take(user, Content::Messages, headers, body).await?;
+    let taken = body.take(Content::Messages).await?;
     let read = |records: Messages<_>| records.take(RECORDS_MAX + 1).collect::<Result<Vec<_>, _>>();
     let records = Messages::new(&taken.bytes[..]).and_then(read);
     let records = records.map_err(|error| Problem::malformed(error.to_string()))?;
@@ -152,10 +149,7 @@ pub fn idempotency_key(headers: &HeaderMap) -> Result<Option<String>, Problem> {
         (RawBody = "application/octet-stream"),
         (Vec<MessageToSend> = "application/vnd.handfast+json"),
     )),
-    responses(
-        (status = CREATED, description = "The messages were sent", body = MessageSent),
-        ErrorResponses,
-    ),
+    responses((status = CREATED, description = "The messages were sent", body = MessageSent)),
 )]
 pub async fn send(
     State(gateway): State<Gateway>,
@@ -163,7 +157,7 @@ pub async fn send(
     QueueInPath(queue): QueueInPath,
     Parameters(scheduling): Parameters<Scheduling>,
     headers: HeaderMap,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Response, Problem> {
     let (transaction, key) = (gateway.transactions.named(&headers, None, caller.user())?, idempotency_key(&headers)?);
     let is_express = is_express(&headers)?;
@@ -176,7 +170,7 @@ pub async fn send(
             "Handfast-Wait-Reached is not allowed in a transaction or with Idempotency-Key",
         ));
     }
-    let mut incoming = read_messages(&gateway.bodies, caller.user(), &scheduling, &headers, body).await?;
+    let mut incoming = read_messages(&scheduling, &headers, body).await?;
     // A retry with the same key gets the original response.
     incoming.options = incoming.options.once(key.unwrap_or_default());
     if let Some(id) = transaction {
@@ -196,7 +190,6 @@ pub async fn send(
 
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-#[serde(deny_unknown_fields)]
 pub struct PeekQuery {
     /// Pagination cursor, taken from the `Link` header of the previous page.
     after: Option<String>,
@@ -215,9 +208,7 @@ pub struct PeekQuery {
     params(QueueToRead, PeekQuery),
     responses(
         (status = OK, description = "Unlocked messages, in delivery order",
-            body = Vec<MessageRecord>,
-            headers(("Link" = String, description = "The URL of the next page, if there may be one"))),
-        ErrorResponses,
+            body = Vec<MessageRecord>),
     ),
 )]
 pub async fn peek(

@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
-use serde_json::Value;
-use utoipa::openapi::path::{Parameter, ParameterBuilder, ParameterIn};
+use serde_json::{Value, json};
+use utoipa::openapi::path::{Parameter, ParameterBuilder, ParameterIn, PathItem};
 use utoipa::openapi::schema::{ArrayBuilder, KnownFormat, ObjectBuilder, Schema, SchemaFormat, SchemaType, Type};
 use utoipa::openapi::security::{HttpAuthScheme, HttpBuilder, SecurityRequirement, SecurityScheme};
 use utoipa::openapi::{Components, ContentBuilder, OpenApi as Description, Ref, RefOr, Required, ResponseBuilder};
-use utoipa::{IntoParams, IntoResponses, Modify, OpenApi, PartialSchema, ToSchema};
+use utoipa::{IntoParams, Modify, OpenApi, PartialSchema, ToSchema};
 
 use super::Gateway;
 use super::problem::ProblemRecord;
@@ -39,9 +39,20 @@ impl Modify for Keys {
     }
 }
 
-/// The finished description. It corrects what the types of the routes cannot tell utoipa.
-pub fn to_json(description: &Description) -> Value {
+/// The finished description, with the responses that routes share. It also corrects what the types cannot tell utoipa.
+pub fn to_json(mut description: Description) -> Value {
+    let errors = error_responses();
+    for PathItem { get, put, post, delete, patch, .. } in description.paths.paths.values_mut() {
+        for operation in [get, put, post, delete, patch].into_iter().flatten() {
+            operation.responses.responses.extend(errors.clone());
+        }
+    }
     let mut json = serde_json::to_value(description).expect("all map keys are strings");
+    let paths = json["paths"].as_object_mut().into_iter().flat_map(|paths| paths.values_mut());
+    for get in paths.filter_map(|path| path.get_mut("get")).filter(|get| is_paged(get)) {
+        get["responses"]["200"]["headers"]["Link"] =
+            json!({"schema": {"type": "string"}, "description": "The URL of the next page, if there may be one"});
+    }
     json["paths"]["/transactions/{id}/commit"]["post"]["requestBody"]["required"] = false.into();
     let parameters = json["paths"]["/transactions/{id}/messages"]["post"]["parameters"].as_array_mut();
     for parameter in parameters.into_iter().flatten().filter(|parameter| parameter["name"] == "queue") {
@@ -50,38 +61,37 @@ pub fn to_json(description: &Description) -> Value {
     json
 }
 
+fn is_paged(operation: &Value) -> bool {
+    operation["parameters"].as_array().into_iter().flatten().any(|parameter| parameter["name"] == "after")
+}
+
 /// Returns the OpenAPI description of this API.
 #[utoipa::path(
     get, path = "/openapi.json", tag = "operation", operation_id = "describe",
-    responses((status = OK, description = "The OpenAPI description", body = Object), ErrorResponses),
+    responses((status = OK, description = "The OpenAPI description", body = Object)),
 )]
 pub async fn show(State(gateway): State<Gateway>) -> Response {
     ([(header::CONTENT_TYPE, "application/json")], gateway.description.as_ref().to_owned()).into_response()
 }
 
 /// The error responses that any request may return.
-#[derive(Debug)]
-pub enum ErrorResponses {}
-
-impl IntoResponses for ErrorResponses {
-    fn responses() -> BTreeMap<String, RefOr<utoipa::openapi::Response>> {
-        let statuses = [
-            ("400", "The request is malformed"),
-            ("401", "The credentials are missing or invalid"),
-            ("403", "Permission denied, or the request is cross-origin"),
-            ("404", "The object does not exist"),
-            ("409", "The request conflicts with the current state, such as a transaction that was rolled back"),
-            ("413", "The body is too large"),
-            ("415", "The body's format or encoding is not supported"),
-            ("422", "The idempotency key was already used with a different message"),
-            ("429", "A per-user or per-address limit was exceeded"),
-            ("503", "The server is starting, stopping or overloaded, or the queue is full; retry after Retry-After"),
-            ("507", "The disk is full"),
-        ];
-        let content = || ContentBuilder::new().schema(Some(Ref::from_schema_name("ProblemRecord"))).build();
-        let response = |text| ResponseBuilder::new().description(text).content("application/problem+json", content());
-        statuses.into_iter().map(|(status, text)| (status.to_owned(), response(text).build().into())).collect()
-    }
+fn error_responses() -> BTreeMap<String, RefOr<utoipa::openapi::Response>> {
+    let statuses = [
+        ("400", "The request is malformed"),
+        ("401", "The credentials are missing or invalid"),
+        ("403", "Permission denied, or the request is cross-origin"),
+        ("404", "The object does not exist"),
+        ("409", "The request conflicts with the current state, such as a transaction that was rolled back"),
+        ("413", "The body is too large"),
+        ("415", "The body's format or encoding is not supported"),
+        ("422", "The idempotency key was already used with a different message"),
+        ("429", "A per-user or per-address limit was exceeded"),
+        ("503", "The server is starting, stopping or overloaded, or the queue is full; retry after Retry-After"),
+        ("507", "The disk is full"),
+    ];
+    let content = || ContentBuilder::new().schema(Some(Ref::from_schema_name("ProblemRecord"))).build();
+    let response = |text| ResponseBuilder::new().description(text).content("application/problem+json", content());
+    statuses.into_iter().map(|(status, text)| (status.to_owned(), response(text).build().into())).collect()
 }
 
 /// The headers with the properties of a message.

@@ -1,7 +1,6 @@
 //! The routes for operators: server status, members, and listing and resolving transactions.
 
 use axum::Json;
-use axum::body::Body;
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::Response;
@@ -13,8 +12,9 @@ use handfast_protocol::{GlobalId, Outcome, Xid};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
+use super::body::RequestBody;
 use super::caller::Caller;
-use super::openapi::{ErrorResponses, TransactionHeaders};
+use super::openapi::TransactionHeaders;
 use super::pages::{Pagination, page};
 use super::parameters::{NameInPath, Parameters, flag};
 use super::party::Party;
@@ -24,10 +24,7 @@ use super::{Gateway, Problem};
 /// Shows the server's name, version and uptime, and its memory and disk usage with their limits.
 #[utoipa::path(
     get, path = "/status", tag = "operation", operation_id = "showStatus",
-    responses(
-        (status = OK, description = "Memory and disk usage, with limits", body = StatusRecord),
-        ErrorResponses,
-    ),
+    responses((status = OK, description = "Memory and disk usage, with limits", body = StatusRecord)),
 )]
 pub async fn status(caller: Caller) -> Result<Json<StatusRecord>, Problem> {
     let client = caller.client().await?;
@@ -38,56 +35,42 @@ pub async fn status(caller: Caller) -> Result<Json<StatusRecord>, Problem> {
 /// Lists the members of the cluster. A single server lists itself.
 #[utoipa::path(
     get, path = "/members", tag = "operation", operation_id = "listMembers",
-    responses(
-        (status = OK, description = "The members, as the leader sees them", body = Vec<MemberRecord>),
-        ErrorResponses,
-    ),
+    responses((status = OK, description = "The members, as the leader sees them", body = Vec<MemberRecord>)),
 )]
 pub async fn members(caller: Caller) -> Result<Json<Vec<MemberRecord>>, Problem> {
     let view = caller.client().await?.members().await?;
     Ok(Json(view.members.into_iter().map(MemberRecord::from).collect()))
 }
 
-/// The filter and pagination parameters of the transaction list.
+/// The filters of the transaction list.
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+#[serde(rename_all = "kebab-case")]
 pub struct TransactionQuery {
     /// Only list transactions that are waiting for a resource or an operator.
     #[param(value_type = Option<bool>)]
     in_doubt: Option<String>,
-    /// Pagination cursor, taken from the `Link` header of the previous page.
-    after: Option<String>,
-    /// Maximum number of items per page.
-    #[param(value_type = Option<u32>, minimum = 1, maximum = 1000)]
-    limit: Option<String>,
 }
 
 /// Lists unfinished transactions, optionally only those in doubt.
 #[utoipa::path(
     get, path = "/transactions", tag = "operation", operation_id = "listTransactions",
-    params(TransactionQuery),
-    responses(
-        (status = OK, description = "Unfinished transactions", body = Vec<TransactionRecord>,
-            headers(("Link" = String, description = "The URL of the next page, if there may be one"))),
-        ErrorResponses,
-    ),
+    params(TransactionQuery, Pagination),
+    responses((status = OK, description = "Unfinished transactions", body = Vec<TransactionRecord>)),
 )]
 pub async fn transactions(
     caller: Caller,
     Parameters(wanted): Parameters<TransactionQuery>,
+    Parameters(pagination): Parameters<Pagination>,
 ) -> Result<Response, Problem> {
     let in_doubt = flag("in-doubt", wanted.in_doubt.as_deref())?;
-    let pagination = Pagination { after: wanted.after, limit: wanted.limit };
     let limit = pagination.limit()?;
     let after = pagination.after.as_deref().map(place).transpose()?;
     let views = transactions_after(&caller.client().await?, in_doubt, after, limit).await?;
     let last = views.last().filter(|_| views.len() >= limit as usize);
     let next = last.map(|last| {
         let place = last.foreign.as_ref().map_or_else(|| last.gtrid.clone(), Xid::to_string);
-        let mut parameters = pagination.next(place);
-        parameters.extend(in_doubt.then(|| ("in-doubt", "true".to_owned())));
-        parameters
+        pagination.next_with(place, [("in-doubt", in_doubt.then(|| "true".to_owned()))])
     });
     let listed = views.into_iter().filter(|view| !(in_doubt && view.is_healthy_commit()));
     let records: Vec<TransactionRecord> = listed.map(TransactionRecord::from).collect();
@@ -161,17 +144,14 @@ pub enum DecisionWord {
     post, path = "/transactions/{id}/resolve", tag = "operation", operation_id = "resolve",
     params(NameInPath, TransactionHeaders),
     request_body = Resolution,
-    responses(
-        (status = OK, description = "The outcome", body = TransactionResolved),
-        ErrorResponses,
-    ),
+    responses((status = OK, description = "The outcome", body = TransactionResolved)),
 )]
 pub async fn resolve(
     State(gateway): State<Gateway>,
     caller: Caller,
     NameInPath(name): NameInPath,
     headers: HeaderMap,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Json<TransactionResolved>, Problem> {
     const EXAMPLE: &str = r#"{"decision": "commit"}"#;
     match name {
@@ -183,7 +163,7 @@ pub async fn resolve(
         }
         TransactionName::Foreign(_) => {}
     }
-    let Resolution { decision, force } = gateway.bodies.json(caller.user(), &headers, body, EXAMPLE).await?;
+    let Resolution { decision, force } = body.json(EXAMPLE).await?;
     let client = caller.client().await?;
     let outcome = match decision {
         Some(DecisionWord::Commit) => Outcome::Committed,

@@ -13,7 +13,6 @@ use super::limits::{PAGE_DEFAULT, PAGE_MAX};
 /// The pagination parameters of a list request.
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-#[serde(deny_unknown_fields)]
 pub struct Pagination {
     /// Pagination cursor, taken from the `Link` header of the previous page.
     pub after: Option<String>,

@@ -8,9 +8,8 @@ use std::time::Duration;
 use axum::extract::{FromRequestParts, Path, Query};
 use axum::http::request::Parts;
 use handfast_admin::TransactionName;
-use handfast_protocol::{
-    GlobalIdError, KeyId, KeyIdError, MessageId, MessageIdError, QueueName, duration_text, parse_duration,
-};
+use handfast_client::{queue_name, queue_to_read};
+use handfast_protocol::{KeyId, MessageId, MessageIdError, QueueName, duration_text, parse_duration};
 use serde::de::DeserializeOwned;
 use utoipa::IntoParams;
 use utoipa::openapi::path::{Parameter, ParameterBuilder, ParameterIn};
@@ -20,108 +19,27 @@ use utoipa::openapi::{Required, Schema};
 use super::Problem;
 use super::party::Party;
 
-/// The queue that the path names, percent-encoded. A `+` there stands for itself.
-#[derive(Debug)]
-pub struct QueueInPath(pub QueueName);
-
-impl<S: Send + Sync> FromRequestParts<S> for QueueInPath {
-    type Rejection = Problem;
-
-    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<QueueInPath, Problem> {
-        let name = text_in_path(parts, state, "queue").await?;
-        handfast_client::queue_name(&name).map(QueueInPath).map_err(|error| Problem::malformed(error.to_string()))
-    }
-}
-
-/// Like [`QueueInPath`], for requests that only read: also accepts a subqueue such as `orders+later`.
-#[derive(Debug)]
-pub struct QueueToRead(pub QueueName);
-
-impl<S: Send + Sync> FromRequestParts<S> for QueueToRead {
-    type Rejection = Problem;
-
-    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<QueueToRead, Problem> {
-        let name = text_in_path(parts, state, "queue").await?;
-        handfast_client::queue_to_read(&name).map(QueueToRead).map_err(|error| Problem::malformed(error.to_string()))
-    }
-}
-
-/// The transaction that the path names.
-#[derive(Debug)]
-pub struct TransactionInPath(pub Party);
-
-impl<S: Send + Sync> FromRequestParts<S> for TransactionInPath {
-    type Rejection = Problem;
-
-    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<TransactionInPath, Problem> {
-        let id = text_in_path(parts, state, "id").await?;
-        id.parse().map(TransactionInPath).map_err(|error: GlobalIdError| Problem::malformed(error.to_string()))
-    }
-}
-
-/// Like [`TransactionInPath`], for operators: also accepts the xid of another coordinator's branch.
-#[derive(Debug)]
-pub struct NameInPath(pub TransactionName);
-
-impl<S: Send + Sync> FromRequestParts<S> for NameInPath {
-    type Rejection = Problem;
-
-    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<NameInPath, Problem> {
-        let id = text_in_path(parts, state, "id").await?;
-        id.parse().map(NameInPath).map_err(|error: GlobalIdError| Problem::malformed(error.to_string()))
-    }
-}
-
-/// The message that the path names.
-#[derive(Debug)]
-pub struct MessageInPath(pub MessageId);
-
-impl<S: Send + Sync> FromRequestParts<S> for MessageInPath {
-    type Rejection = Problem;
-
-    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<MessageInPath, Problem> {
-        message_id(&text_in_path(parts, state, "id").await?).map(MessageInPath)
-    }
-}
-
-/// The signing key that the path names.
-#[derive(Debug)]
-pub struct KeyInPath(pub KeyId);
-
-impl<S: Send + Sync> FromRequestParts<S> for KeyInPath {
-    type Rejection = Problem;
-
-    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<KeyInPath, Problem> {
-        let id = text_in_path(parts, state, "id").await?;
-        id.parse().map(KeyInPath).map_err(|error: KeyIdError| Problem::malformed(error.to_string()))
-    }
-}
-
 pub fn message_id(text: &str) -> Result<MessageId, Problem> {
     text.parse().map_err(|error: MessageIdError| Problem::malformed(error.to_string()))
 }
 
-macro_rules! texts_in_path {
-    ($($kind:ident: $name:literal, $what:literal;)+) => {
-        $(/// A part of the path that the server validates.
+/// Defines an extractor for a part of the path, with its name in the pattern, its description, and its parser.
+macro_rules! in_path {
+    ($($(#[$doc:meta])* $kind:ident($value:ty) = $parse:expr, $name:literal, $what:literal;)+) => {
+        $($(#[$doc])*
         #[derive(Debug)]
-        pub struct $kind(pub String);
+        pub struct $kind(pub $value);
 
         impl<S: Send + Sync> FromRequestParts<S> for $kind {
             type Rejection = Problem;
 
             async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<$kind, Problem> {
-                text_in_path(parts, state, $name).await.map($kind)
+                let text = text_in_path(parts, state, $name).await?;
+                $parse(&text).map($kind).map_err(|error| Problem::malformed(error.to_string()))
             }
         }
 
-        described! { $kind: $name, $what; })+
-    };
-}
-
-macro_rules! described {
-    ($($kind:ident: $name:literal, $what:literal;)+) => {
-        $(impl IntoParams for $kind {
+        impl IntoParams for $kind {
             fn into_params(_: impl Fn() -> Option<ParameterIn>) -> Vec<Parameter> {
                 let text = Schema::from(ObjectBuilder::new().schema_type(Type::String));
                 let parameter = ParameterBuilder::new().name($name).description(Some($what)).schema(Some(text));
@@ -131,30 +49,36 @@ macro_rules! described {
     };
 }
 
-described! {
-    QueueInPath: "queue", "The name of the queue, percent-encoded";
-    QueueToRead: "queue", "The name of the queue, or of its subqueue QUEUE+later or QUEUE+journal, percent-encoded";
-    TransactionInPath: "id", "The ID of the transaction, as in Handfast-Transaction";
-    NameInPath: "id", "The ID of the transaction, or the xid of another coordinator's branch, as the list shows it";
-    MessageInPath: "id", "The ID of the message";
-    KeyInPath: "id", "The ID of the key: 16 hexadecimal digits";
+in_path! {
+    /// A `+` in the name stands for itself.
+    QueueInPath(QueueName) = queue_name, "queue", "The name of the queue, percent-encoded";
+    /// Like [`QueueInPath`], for requests that only read: also accepts a subqueue such as `orders+later`.
+    QueueToRead(QueueName) = queue_to_read, "queue",
+        "The name of the queue, or of its subqueue QUEUE+later or QUEUE+journal, percent-encoded";
+    TransactionInPath(Party) = Party::from_str, "id", "The ID of the transaction, as in Handfast-Transaction";
+    /// Like [`TransactionInPath`], for operators: also accepts the xid of another coordinator's branch.
+    NameInPath(TransactionName) = TransactionName::from_str, "id",
+        "The ID of the transaction, or the xid of another coordinator's branch, as the list shows it";
+    MessageInPath(MessageId) = MessageId::from_str, "id", "The ID of the message";
+    KeyInPath(KeyId) = KeyId::from_str, "id", "The ID of the key: 16 hexadecimal digits";
 }
 
-texts_in_path! {
-    ConnectionInPath: "id", "The ID of the connection, as the list shows it";
-    DeadLetterInPath: "id", "The ID of the message, or the id of its outbox row";
-    ResourceInPath: "resource", "The name of the resource";
-    RemoteInPath: "remote", "The name of the remote";
-    MachineInPath: "machine", "The name of the machine";
-    SiteInPath: "site", "The name of the site";
-    OtherSiteInPath: "other", "The name of the site at the other end of the link";
-    NetworkInPath: "network", "The name of the network";
-    UserInPath: "user", "The name of the user";
-    GroupInPath: "group", "The name of the group";
-    IssuerInPath: "issuer", "The name of the issuer";
-    SubjectInPath: "subject", "The claim `sub` of the account";
-    ValueInPath: "value", "A value of the issuer's groups claim";
-    ApiKeyInPath: "key", "The ID of the key, as the list of users shows it";
+// The server validates these.
+in_path! {
+    ConnectionInPath(String) = String::from_str, "id", "The ID of the connection, as the list shows it";
+    DeadLetterInPath(String) = String::from_str, "id", "The ID of the message, or the id of its outbox row";
+    ResourceInPath(String) = String::from_str, "resource", "The name of the resource";
+    RemoteInPath(String) = String::from_str, "remote", "The name of the remote";
+    MachineInPath(String) = String::from_str, "machine", "The name of the machine";
+    SiteInPath(String) = String::from_str, "site", "The name of the site";
+    OtherSiteInPath(String) = String::from_str, "other", "The name of the site at the other end of the link";
+    NetworkInPath(String) = String::from_str, "network", "The name of the network";
+    UserInPath(String) = String::from_str, "user", "The name of the user";
+    GroupInPath(String) = String::from_str, "group", "The name of the group";
+    IssuerInPath(String) = String::from_str, "issuer", "The name of the issuer";
+    SubjectInPath(String) = String::from_str, "subject", "The claim `sub` of the account";
+    ValueInPath(String) = String::from_str, "value", "A value of the issuer's groups claim";
+    ApiKeyInPath(String) = String::from_str, "key", "The ID of the key, as the list of users shows it";
 }
 
 /// The part of the path that its pattern calls `name`, decoded.

@@ -1,9 +1,7 @@
 //! The queue routes: list, show, create, change, pause, purge, move and delete.
 
 use axum::Json;
-use axum::body::Body;
-use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use handfast_admin::prelude::*;
 use handfast_admin::{MoveOptions, QueueMoved};
@@ -16,21 +14,19 @@ use handfast_protocol::QueueName;
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 
+use super::Problem;
+use super::body::RequestBody;
 use super::caller::Caller;
-use super::openapi::ErrorResponses;
 use super::pages::{Pagination, page};
 use super::parameters::{Parameters, QueueInPath, QueueToRead, flag, parsed};
 use super::queue_settings::{self, SettingMembers, settings};
-use super::{Gateway, Problem};
 
 /// Lists the queues that the caller may inspect, sorted by name.
 #[utoipa::path(
     get, path = "/queues", tag = "queues", operation_id = "listQueues",
     params(Pagination),
     responses(
-        (status = OK, description = "The queues that the caller may inspect, sorted by name", body = Vec<QueueRecord>,
-            headers(("Link" = String, description = "The URL of the next page, if there may be one"))),
-        ErrorResponses,
+        (status = OK, description = "The queues that the caller may inspect, sorted by name", body = Vec<QueueRecord>),
     ),
 )]
 pub async fn list(caller: Caller, Parameters(pagination): Parameters<Pagination>) -> Result<Response, Problem> {
@@ -52,10 +48,7 @@ pub async fn list(caller: Caller, Parameters(pagination): Parameters<Pagination>
 #[utoipa::path(
     get, path = "/queues/{queue}", tag = "queues", operation_id = "showQueue",
     params(QueueToRead),
-    responses(
-        (status = OK, description = "The queue", body = QueueRecord),
-        ErrorResponses,
-    ),
+    responses((status = OK, description = "The queue", body = QueueRecord)),
 )]
 pub async fn show(caller: Caller, QueueToRead(queue): QueueToRead) -> Result<Json<QueueRecord>, Problem> {
     Ok(Json(caller.client().await?.queue(queue.as_str()).await?.into()))
@@ -66,19 +59,10 @@ pub async fn show(caller: Caller, QueueToRead(queue): QueueToRead) -> Result<Jso
     put, path = "/queues/{queue}", tag = "queues", operation_id = "createQueue",
     params(QueueInPath),
     request_body(content = Option<SettingFields>, description = "Queue settings. Omitted settings take their defaults"),
-    responses(
-        (status = CREATED, description = "The queue was created", body = QueueCreated),
-        ErrorResponses,
-    ),
+    responses((status = CREATED, description = "The queue was created", body = QueueCreated)),
 )]
-pub async fn create(
-    State(gateway): State<Gateway>,
-    caller: Caller,
-    QueueInPath(queue): QueueInPath,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<Response, Problem> {
-    let fields: SettingMembers = gateway.bodies.json(caller.user(), &headers, body, queue_settings::EXAMPLE).await?;
+pub async fn create(caller: Caller, QueueInPath(queue): QueueInPath, body: RequestBody) -> Result<Response, Problem> {
+    let fields: SettingMembers = body.json(queue_settings::EXAMPLE).await?;
     let settings = settings(&fields)?;
     caller.client().await?.create_queue(queue.as_str(), settings).await?;
     Ok((StatusCode::CREATED, Json(QueueCreated { queue: queue.as_str(), created: true })).into_response())
@@ -86,7 +70,7 @@ pub async fn create(
 
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+#[serde(rename_all = "kebab-case")]
 pub struct Set {
     /// Permanently delete what exceeds a lower `journal_ms` or `journal_quota`. Otherwise such a change is refused.
     #[param(value_type = Option<bool>)]
@@ -98,20 +82,15 @@ pub struct Set {
     patch, path = "/queues/{queue}", tag = "queues", operation_id = "setQueue",
     params(QueueInPath, Set),
     request_body(content = SettingFields, description = "The settings to change"),
-    responses(
-        (status = OK, description = "The settings were changed", body = QueueSet),
-        ErrorResponses,
-    ),
+    responses((status = OK, description = "The settings were changed", body = QueueSet)),
 )]
 pub async fn set(
-    State(gateway): State<Gateway>,
     caller: Caller,
     QueueInPath(queue): QueueInPath,
     Parameters(options): Parameters<Set>,
-    headers: HeaderMap,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Response, Problem> {
-    let fields: SettingMembers = gateway.bodies.json(caller.user(), &headers, body, queue_settings::EXAMPLE).await?;
+    let fields: SettingMembers = body.json(queue_settings::EXAMPLE).await?;
     let settings = settings(&fields)?;
     if settings.is_empty() {
         return Err(Problem::malformed(format!("specify the settings to change, as in {}", queue_settings::EXAMPLE)));
@@ -129,7 +108,7 @@ pub async fn set(
 #[utoipa::path(
     post, path = "/queues/{queue}/pause", tag = "queues", operation_id = "pauseQueue",
     params(QueueInPath),
-    responses((status = OK, description = "The queue is paused", body = QueuePaused), ErrorResponses),
+    responses((status = OK, description = "The queue is paused", body = QueuePaused)),
 )]
 pub async fn pause(caller: Caller, QueueInPath(queue): QueueInPath) -> Result<Response, Problem> {
     caller.client().await?.set_paused(queue.as_str(), true).await?;
@@ -140,7 +119,7 @@ pub async fn pause(caller: Caller, QueueInPath(queue): QueueInPath) -> Result<Re
 #[utoipa::path(
     post, path = "/queues/{queue}/resume", tag = "queues", operation_id = "resumeQueue",
     params(QueueInPath),
-    responses((status = OK, description = "The queue is resumed", body = QueuePaused), ErrorResponses),
+    responses((status = OK, description = "The queue is resumed", body = QueuePaused)),
 )]
 pub async fn resume(caller: Caller, QueueInPath(queue): QueueInPath) -> Result<Response, Problem> {
     caller.client().await?.set_paused(queue.as_str(), false).await?;
@@ -151,7 +130,7 @@ pub async fn resume(caller: Caller, QueueInPath(queue): QueueInPath) -> Result<R
 #[utoipa::path(
     post, path = "/queues/{queue}/retry", tag = "queues", operation_id = "retryQueue",
     params(QueueInPath),
-    responses((status = OK, description = "The retry delays have ended", body = QueueRetried), ErrorResponses),
+    responses((status = OK, description = "The retry delays have ended", body = QueueRetried)),
 )]
 pub async fn retry(caller: Caller, QueueInPath(queue): QueueInPath) -> Result<Response, Problem> {
     let retried = caller.client().await?.retry_now(queue.as_str()).await?;
@@ -160,7 +139,7 @@ pub async fn retry(caller: Caller, QueueInPath(queue): QueueInPath) -> Result<Re
 
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+#[serde(rename_all = "kebab-case")]
 pub struct Purge {
     /// Dead-letter the messages instead of deleting them.
     #[param(value_type = Option<bool>)]
@@ -171,10 +150,7 @@ pub struct Purge {
 #[utoipa::path(
     post, path = "/queues/{queue}/purge", tag = "queues", operation_id = "purgeQueue",
     params(QueueToRead, Purge),
-    responses(
-        (status = OK, description = "The messages were removed", body = QueuePurged),
-        ErrorResponses,
-    ),
+    responses((status = OK, description = "The messages were removed", body = QueuePurged)),
 )]
 pub async fn purge(
     caller: Caller,
@@ -210,21 +186,15 @@ pub struct Move {
     post, path = "/queues/{queue}/move", tag = "queues", operation_id = "moveQueue",
     params(QueueToRead),
     request_body = Move,
-    responses(
-        (status = OK, description = "The messages were moved", body = QueueMovedRecord),
-        ErrorResponses,
-    ),
+    responses((status = OK, description = "The messages were moved", body = QueueMovedRecord)),
 )]
 pub async fn move_messages(
-    State(gateway): State<Gateway>,
     caller: Caller,
     QueueToRead(queue): QueueToRead,
-    headers: HeaderMap,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Response, Problem> {
     const EXAMPLE: &str = r#"{"to": "orders", "count": 100}"#;
-    let Move { to, count, since, before, lost_at, discard_sends } =
-        gateway.bodies.json(caller.user(), &headers, body, EXAMPLE).await?;
+    let Move { to, count, since, before, lost_at, discard_sends } = body.json(EXAMPLE).await?;
     if to.is_empty() || count == Some(0) {
         return Err(Problem::malformed(format!(
             "specify the destination, and a count above 0 or none, as in {EXAMPLE}"
@@ -247,7 +217,6 @@ pub async fn move_messages(
 /// What happens to the messages of a deleted queue.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-#[serde(deny_unknown_fields)]
 pub struct Deletion {
     /// Permanently delete the messages instead of dead-lettering them.
     #[param(value_type = Option<bool>)]
@@ -261,10 +230,7 @@ pub struct Deletion {
 #[utoipa::path(
     delete, path = "/queues/{queue}", tag = "queues", operation_id = "deleteQueue",
     params(QueueInPath, Deletion),
-    responses(
-        (status = OK, description = "The queue was deleted", body = QueueDeleted),
-        ErrorResponses,
-    ),
+    responses((status = OK, description = "The queue was deleted", body = QueueDeleted)),
 )]
 pub async fn delete(
     caller: Caller,

@@ -17,7 +17,7 @@ use utoipa::{IntoParams, ToSchema};
 use super::caller::{Caller, SessionWatch};
 use super::lease::Lease;
 use super::limits::{TRANSACTION_TIMEOUT_MAX, WAIT_MAX};
-use super::openapi::{ErrorResponses, TransactionHeaders};
+use super::openapi::TransactionHeaders;
 use super::parameters::{Parameters, QueueToRead, duration, selector};
 use super::party::Party;
 use super::properties::{ORDER_KEY, order_key_header};
@@ -26,7 +26,6 @@ use super::{Gateway, Problem};
 
 #[derive(Debug, Deserialize, Hash, IntoParams)]
 #[into_params(parameter_in = Query)]
-#[serde(deny_unknown_fields)]
 pub struct ReceiveQuery {
     /// How long to wait for the first message, such as 20s; at most 60s.
     wait: Option<String>,
@@ -98,7 +97,6 @@ enum ReceivedMessages {
             )),
         (status = NO_CONTENT, description = "No message was available",
             headers(("Handfast-Held-Up" = String, description = "After a wait, the ID of a message that is held up"))),
-        ErrorResponses,
     ),
 )]
 pub async fn receive(

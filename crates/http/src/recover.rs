@@ -10,13 +10,11 @@ use utoipa::IntoParams;
 
 use super::caller::Caller;
 use super::limits::{SESSION_CHECK_INTERVAL, WAIT_MAX};
-use super::openapi::ErrorResponses;
 use super::parameters::{Parameters, QueueInPath, duration};
 use super::{Gateway, Problem};
 
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-#[serde(deny_unknown_fields)]
 pub struct RecoverQuery {
     /// Limits the wait, such as 20s; at most 60s. By default it has no limit.
     wait: Option<String>,
@@ -26,10 +24,7 @@ pub struct RecoverQuery {
 #[utoipa::path(
     post, path = "/queues/{queue}/recover", tag = "messages", operation_id = "recover",
     params(QueueInPath, RecoverQuery),
-    responses(
-        (status = NO_CONTENT, description = "A receive passes no message of a consumer that has crashed"),
-        ErrorResponses,
-    ),
+    responses((status = NO_CONTENT, description = "A receive passes no message of a consumer that has crashed")),
 )]
 pub async fn recover(
     State(gateway): State<Gateway>,

@@ -10,7 +10,6 @@ use utoipa::IntoParams;
 
 use super::Problem;
 use super::caller::Caller;
-use super::openapi::ErrorResponses;
 use super::parameters::{Parameters, RemoteInPath};
 use handfast_server::wall_clock;
 
@@ -19,7 +18,6 @@ use handfast_server::wall_clock;
     get, path = "/remotes", tag = "operation", operation_id = "listRemotes",
     responses(
         (status = OK, description = "The queue managers that this server forwards messages to", body = Vec<RemoteRecord>),
-        ErrorResponses,
     ),
 )]
 pub async fn list(caller: Caller) -> Result<Json<Vec<RemoteRecord>>, Problem> {
@@ -31,7 +29,6 @@ pub async fn list(caller: Caller) -> Result<Json<Vec<RemoteRecord>>, Problem> {
 /// The options of a test.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-#[serde(deny_unknown_fields)]
 pub struct RemoteTest {
     /// Also check that this queue of the remote would accept a message.
     queue: Option<String>,
@@ -41,7 +38,8 @@ pub struct RemoteTest {
 #[utoipa::path(
     post, path = "/remotes/{remote}/test", tag = "operation", operation_id = "testRemote",
     params(RemoteInPath, RemoteTest),
-    responses((status = OK, description = "One finding for each check, also if checks have failed", body = Vec<FindingRecord>), ErrorResponses),
+    responses((status = OK, description = "One finding for each check, also if checks have failed",
+        body = Vec<FindingRecord>)),
 )]
 pub async fn test(
     caller: Caller,
@@ -56,7 +54,7 @@ pub async fn test(
 #[utoipa::path(
     post, path = "/remotes/{remote}/pause", tag = "operation", operation_id = "pauseRemote",
     params(RemoteInPath),
-    responses((status = OK, description = "Forwarding is paused", body = RemoteChanged), ErrorResponses),
+    responses((status = OK, description = "Forwarding is paused", body = RemoteChanged)),
 )]
 pub async fn pause(caller: Caller, RemoteInPath(name): RemoteInPath) -> Result<Response, Problem> {
     change(&caller, &name, RemoteChange::Pause, "paused").await
@@ -66,7 +64,7 @@ pub async fn pause(caller: Caller, RemoteInPath(name): RemoteInPath) -> Result<R
 #[utoipa::path(
     post, path = "/remotes/{remote}/resume", tag = "operation", operation_id = "resumeRemote",
     params(RemoteInPath),
-    responses((status = OK, description = "Forwarding is resumed", body = RemoteChanged), ErrorResponses),
+    responses((status = OK, description = "Forwarding is resumed", body = RemoteChanged)),
 )]
 pub async fn resume(caller: Caller, RemoteInPath(name): RemoteInPath) -> Result<Response, Problem> {
     change(&caller, &name, RemoteChange::Resume, "resumed").await
@@ -76,7 +74,7 @@ pub async fn resume(caller: Caller, RemoteInPath(name): RemoteInPath) -> Result<
 #[utoipa::path(
     post, path = "/remotes/{remote}/retry", tag = "operation", operation_id = "retryRemote",
     params(RemoteInPath),
-    responses((status = OK, description = "The server is connecting", body = RemoteChanged), ErrorResponses),
+    responses((status = OK, description = "The server is connecting", body = RemoteChanged)),
 )]
 pub async fn retry(caller: Caller, RemoteInPath(name): RemoteInPath) -> Result<Response, Problem> {
     change(&caller, &name, RemoteChange::Retry, "retried").await
@@ -86,7 +84,7 @@ pub async fn retry(caller: Caller, RemoteInPath(name): RemoteInPath) -> Result<R
 #[utoipa::path(
     post, path = "/remotes/{remote}/adopt", tag = "operation", operation_id = "adoptRemote",
     params(RemoteInPath),
-    responses((status = OK, description = "The remote was adopted", body = RemoteChanged), ErrorResponses),
+    responses((status = OK, description = "The remote was adopted", body = RemoteChanged)),
 )]
 pub async fn adopt(caller: Caller, RemoteInPath(name): RemoteInPath) -> Result<Response, Problem> {
     change(&caller, &name, RemoteChange::Adopt, "adopted").await

@@ -8,12 +8,11 @@ use handfast_server::reports::latest;
 
 use super::Problem;
 use super::caller::Caller;
-use super::openapi::ErrorResponses;
 
 /// For administrators: lists the latest summary of each machine that reports to this server, sorted by name.
 #[utoipa::path(
     get, path = "/machine-reports", tag = "operation", operation_id = "listMachineReports",
-    responses((status = OK, description = "The summaries", body = Vec<MachineReport>), ErrorResponses),
+    responses((status = OK, description = "The summaries", body = Vec<MachineReport>)),
 )]
 pub async fn list(caller: Caller) -> Result<Json<Vec<MachineReport>>, Problem> {
     if !caller.is_administrator() {

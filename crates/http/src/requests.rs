@@ -1,6 +1,5 @@
 //! The routes that send a request and wait for its reply, and that reply in a transaction.
 
-use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, StatusCode};
 use axum::response::{IntoResponse, Response};
@@ -10,11 +9,11 @@ use handfast_json::{MessageRecord, MessageSent};
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-use super::body::ReservedBody;
+use super::body::{RequestBody, ReservedBody};
 use super::caller::Caller;
 use super::limits::WAIT_MAX;
 use super::messages::{RequestMessages, Scheduling, idempotency_key, read_messages, sent};
-use super::openapi::{ErrorResponses, MessageHeaders, RawBody, TransactionHeaders};
+use super::openapi::{MessageHeaders, RawBody, TransactionHeaders};
 use super::parameters::{Parameters, QueueInPath, TransactionInPath, duration};
 use super::transaction_table::not_open;
 use super::{Gateway, Problem, receive};
@@ -43,7 +42,6 @@ pub struct RequestQuery {
         (status = OK, description = "The reply", body = MessageRecord),
         (status = NO_CONTENT, description = "No reply came in time. The request may still be processed",
             headers(("Handfast-Request-Id" = String, description = "The ID of the request, which is the key of its reply"))),
-        ErrorResponses,
     ),
 )]
 pub async fn request(
@@ -53,14 +51,13 @@ pub async fn request(
     Parameters(query): Parameters<RequestQuery>,
     Parameters(scheduling): Parameters<Scheduling>,
     headers: HeaderMap,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Response, Problem> {
     let wait = duration("wait", query.wait.as_deref(), WAIT_MAX)?.unwrap_or(REQUEST_WAIT_DEFAULT);
     let (user, once) = (caller.user(), idempotency_key(&headers)?);
     gateway.responses.admit(user)?;
     let _permit = gateway.transactions.permit(user)?;
-    let (message, send, _reservation) =
-        single(read_messages(&gateway.bodies, user, &scheduling, &headers, body).await?)?;
+    let (message, send, _reservation) = single(read_messages(&scheduling, &headers, body).await?)?;
     let options = RequestOptions::new().wait(wait).send_options(once.into_iter().fold(send, SendOptions::once));
     let options = query.reply_to.into_iter().fold(options, RequestOptions::reply_to);
     let problem = match caller.client().await?.request_with(queue.as_str(), message, options).await {
@@ -85,7 +82,6 @@ pub async fn request(
     responses(
         (status = CREATED, description = "The reply is sent when the transaction commits", body = MessageSent),
         (status = NO_CONTENT, description = "The message has no response queue, so nothing is sent"),
-        ErrorResponses,
     ),
 )]
 pub async fn reply(
@@ -94,12 +90,11 @@ pub async fn reply(
     TransactionInPath(id): TransactionInPath,
     Parameters(scheduling): Parameters<Scheduling>,
     headers: HeaderMap,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Response, Problem> {
     let user = caller.user();
     gateway.transactions.named(&headers, Some(id), user)?;
-    let (message, options, _reservation) =
-        single(read_messages(&gateway.bodies, user, &scheduling, &headers, body).await?)?;
+    let (message, options, _reservation) = single(read_messages(&scheduling, &headers, body).await?)?;
     if !message.properties.correlation_id.is_empty() {
         return Err(Problem::malformed("a reply gets its correlation ID from the request; omit it"));
     }

@@ -1,9 +1,6 @@
 //! The routes that list, test, repair and adopt resources, and replay or confirm their losses.
 
 use axum::Json;
-use axum::body::Body;
-use axum::extract::State;
-use axum::http::HeaderMap;
 use axum::response::{IntoResponse, Response};
 use handfast_admin::OrphanDecision;
 use handfast_admin::prelude::*;
@@ -12,17 +9,16 @@ use handfast_state_machine::REPEAT_WARNING;
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 
+use super::Problem;
+use super::body::RequestBody;
 use super::caller::Caller;
-use super::openapi::ErrorResponses;
 use super::parameters::{Parameters, ResourceInPath};
-use super::{Gateway, Problem};
 
 /// Lists the databases and services that can join transactions.
 #[utoipa::path(
     get, path = "/resources", tag = "operation", operation_id = "listResources",
     responses(
         (status = OK, description = "The databases and services that can join transactions", body = Vec<ResourceRecord>),
-        ErrorResponses,
     ),
 )]
 pub async fn list(caller: Caller) -> Result<Json<Vec<ResourceRecord>>, Problem> {
@@ -34,7 +30,8 @@ pub async fn list(caller: Caller) -> Result<Json<Vec<ResourceRecord>>, Problem> 
 #[utoipa::path(
     post, path = "/resources/{resource}/test", tag = "operation", operation_id = "testResource",
     params(ResourceInPath),
-    responses((status = OK, description = "One finding for each check, also if checks have failed", body = Vec<FindingRecord>), ErrorResponses),
+    responses((status = OK, description = "One finding for each check, also if checks have failed",
+        body = Vec<FindingRecord>)),
 )]
 pub async fn test(caller: Caller, ResourceInPath(name): ResourceInPath) -> Result<Json<Vec<FindingRecord>>, Problem> {
     let findings = caller.client().await?.test_resource(&name).await?;
@@ -54,16 +51,14 @@ pub struct Repair {
     post, path = "/resources/{resource}/repair", tag = "operation", operation_id = "repairResource",
     params(ResourceInPath),
     request_body = Repair,
-    responses((status = OK, description = "The resource was repaired", body = ResourceChanged), ErrorResponses),
+    responses((status = OK, description = "The resource was repaired", body = ResourceChanged)),
 )]
 pub async fn repair(
-    State(gateway): State<Gateway>,
     caller: Caller,
     ResourceInPath(name): ResourceInPath,
-    headers: HeaderMap,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Response, Problem> {
-    let Repair { schema } = gateway.bodies.json(caller.user(), &headers, body, r#"{"schema": "handfast"}"#).await?;
+    let Repair { schema } = body.json(r#"{"schema": "handfast"}"#).await?;
     caller.client().await?.repair_resource(&name, schema.as_deref()).await?;
     Ok(Json(ResourceChanged { resource: &name, action: "repaired" }).into_response())
 }
@@ -72,7 +67,7 @@ pub async fn repair(
 #[utoipa::path(
     post, path = "/resources/{resource}/confirm-loss", tag = "operation", operation_id = "confirmLoss",
     params(ResourceInPath),
-    responses((status = OK, description = "The loss was confirmed", body = LossConfirmed), ErrorResponses),
+    responses((status = OK, description = "The loss was confirmed", body = LossConfirmed)),
 )]
 pub async fn confirm_loss(caller: Caller, ResourceInPath(name): ResourceInPath) -> Result<Response, Problem> {
     let warnings = caller.client().await?.confirm_loss(&name).await?;
@@ -83,7 +78,7 @@ pub async fn confirm_loss(caller: Caller, ResourceInPath(name): ResourceInPath) 
 #[utoipa::path(
     get, path = "/resources/{resource}/replay", tag = "operation", operation_id = "showReplay",
     params(ResourceInPath),
-    responses((status = OK, description = "The lost commits and their messages", body = LossReportRecord), ErrorResponses),
+    responses((status = OK, description = "The lost commits and their messages", body = LossReportRecord)),
 )]
 pub async fn show_replay(
     caller: Caller,
@@ -96,7 +91,7 @@ pub async fn show_replay(
 #[utoipa::path(
     post, path = "/resources/{resource}/replay", tag = "operation", operation_id = "replayLost",
     params(ResourceInPath),
-    responses((status = OK, description = "The lost commits and their messages", body = LossReportRecord), ErrorResponses),
+    responses((status = OK, description = "The lost commits and their messages", body = LossReportRecord)),
 )]
 pub async fn replay(caller: Caller, ResourceInPath(name): ResourceInPath) -> Result<Json<LossReportRecord>, Problem> {
     Ok(Json(caller.client().await?.replay_lost(&name).await?.into()))
@@ -106,7 +101,7 @@ pub async fn replay(caller: Caller, ResourceInPath(name): ResourceInPath) -> Res
 #[utoipa::path(
     post, path = "/resources/{resource}/force-replay", tag = "operation", operation_id = "forceReplay",
     params(ResourceInPath),
-    responses((status = OK, description = "The lost commits and their messages", body = LossReportRecord), ErrorResponses),
+    responses((status = OK, description = "The lost commits and their messages", body = LossReportRecord)),
 )]
 pub async fn force_replay(
     caller: Caller,
@@ -119,7 +114,7 @@ pub async fn force_replay(
 #[utoipa::path(
     delete, path = "/resources/{resource}/replay", tag = "operation", operation_id = "cancelReplay",
     params(ResourceInPath),
-    responses((status = OK, description = "No replay is running now", body = ResourceChanged), ErrorResponses),
+    responses((status = OK, description = "No replay is running now", body = ResourceChanged)),
 )]
 pub async fn cancel_replay(caller: Caller, ResourceInPath(name): ResourceInPath) -> Result<Response, Problem> {
     caller.client().await?.cancel_replay(&name).await?;
@@ -128,7 +123,7 @@ pub async fn cancel_replay(caller: Caller, ResourceInPath(name): ResourceInPath)
 
 /// Which of the held messages count as orphans.
 #[derive(Debug, Default, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields, default)]
+#[serde(default)]
 #[into_params(parameter_in = Query)]
 pub struct OrphanScope {
     /// No lost commit will be replayed, so all their messages are orphans.
@@ -140,7 +135,7 @@ pub struct OrphanScope {
 #[utoipa::path(
     get, path = "/resources/{resource}/orphans", tag = "operation", operation_id = "listOrphans",
     params(ResourceInPath, OrphanScope),
-    responses((status = OK, description = "The orphans", body = OrphansRecord), ErrorResponses),
+    responses((status = OK, description = "The orphans", body = OrphansRecord)),
 )]
 pub async fn orphans(
     caller: Caller,
@@ -165,18 +160,16 @@ pub struct OrphanChoice {
     post, path = "/resources/{resource}/orphans", tag = "operation", operation_id = "decideOrphans",
     params(ResourceInPath, OrphanScope),
     request_body = OrphanChoice,
-    responses((status = OK, description = "The orphans that remain", body = OrphansRecord), ErrorResponses),
+    responses((status = OK, description = "The orphans that remain", body = OrphansRecord)),
 )]
 pub async fn decide_orphans(
-    State(gateway): State<Gateway>,
     caller: Caller,
     ResourceInPath(name): ResourceInPath,
     Parameters(scope): Parameters<OrphanScope>,
-    headers: HeaderMap,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Json<OrphansRecord>, Problem> {
     let example = r#"{"decision": "discard", "ids": ["ID"]}"#;
-    let OrphanChoice { decision, ids, all } = gateway.bodies.json(caller.user(), &headers, body, example).await?;
+    let OrphanChoice { decision, ids, all } = body.json(example).await?;
     let decision = match decision.as_str() {
         "deliver" if all == ids.is_empty() => OrphanDecision::Deliver,
         "discard" if all == ids.is_empty() => OrphanDecision::Discard,
@@ -191,7 +184,7 @@ pub async fn decide_orphans(
 #[utoipa::path(
     post, path = "/resources/{resource}/adopt", tag = "operation", operation_id = "adoptResource",
     params(ResourceInPath),
-    responses((status = OK, description = "The resource was adopted", body = ResourceChanged), ErrorResponses),
+    responses((status = OK, description = "The resource was adopted", body = ResourceChanged)),
 )]
 pub async fn adopt(caller: Caller, ResourceInPath(name): ResourceInPath) -> Result<Response, Problem> {
     let client = caller.client().await?;
@@ -211,7 +204,7 @@ pub async fn adopt(caller: Caller, ResourceInPath(name): ResourceInPath) -> Resu
 #[utoipa::path(
     post, path = "/resources/{resource}/force-adopt", tag = "operation", operation_id = "forceAdoptResource",
     params(ResourceInPath),
-    responses((status = OK, description = "The resource was adopted", body = ResourceChanged), ErrorResponses),
+    responses((status = OK, description = "The resource was adopted", body = ResourceChanged)),
 )]
 pub async fn force_adopt(caller: Caller, ResourceInPath(name): ResourceInPath) -> Result<Response, Problem> {
     caller.client().await?.adopt_resource(&name).await?;
@@ -222,7 +215,7 @@ pub async fn force_adopt(caller: Caller, ResourceInPath(name): ResourceInPath) -
 #[utoipa::path(
     post, path = "/resources/{resource}/adopt-if-complete", tag = "operation", operation_id = "adoptResourceIfComplete",
     params(ResourceInPath),
-    responses((status = OK, description = "The resource was adopted", body = ResourceChanged), ErrorResponses),
+    responses((status = OK, description = "The resource was adopted", body = ResourceChanged)),
 )]
 pub async fn adopt_if_complete(caller: Caller, ResourceInPath(name): ResourceInPath) -> Result<Response, Problem> {
     caller.client().await?.adopt_resource_if_complete(&name).await?;

@@ -1,9 +1,6 @@
 //! The routes that list and change permissions, on the queue manager and on queues.
 
 use axum::Json;
-use axum::body::Body;
-use axum::extract::State;
-use axum::http::HeaderMap;
 use axum::response::{IntoResponse, Response};
 use handfast_admin::prelude::*;
 use handfast_client::{Rights, RightsOn};
@@ -11,10 +8,10 @@ use handfast_json::{RightsChanged, RightsRecord};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
+use super::Problem;
+use super::body::RequestBody;
 use super::caller::Caller;
-use super::openapi::ErrorResponses;
 use super::parameters::QueueInPath;
-use super::{Gateway, Problem};
 
 const EXAMPLE: &str = r#"{"name": "shop", "grant": ["FullControl"]}"#;
 
@@ -34,7 +31,7 @@ pub struct RightsChange {
 /// Lists the permissions on the queue manager.
 #[utoipa::path(
     get, path = "/rights", tag = "users", operation_id = "listRights",
-    responses((status = OK, description = "The permissions", body = Vec<RightsRecord>), ErrorResponses),
+    responses((status = OK, description = "The permissions", body = Vec<RightsRecord>)),
 )]
 pub async fn of_manager(caller: Caller) -> Result<Json<Vec<RightsRecord>>, Problem> {
     list(&caller, None).await
@@ -44,22 +41,17 @@ pub async fn of_manager(caller: Caller) -> Result<Json<Vec<RightsRecord>>, Probl
 #[utoipa::path(
     post, path = "/rights", tag = "users", operation_id = "changeRights",
     request_body = RightsChange,
-    responses((status = OK, description = "The permissions were changed", body = RightsChanged), ErrorResponses),
+    responses((status = OK, description = "The permissions were changed", body = RightsChanged)),
 )]
-pub async fn change_of_manager(
-    State(gateway): State<Gateway>,
-    caller: Caller,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<Response, Problem> {
-    change(&caller, None, gateway.bodies.json(caller.user(), &headers, body, EXAMPLE).await?).await
+pub async fn change_of_manager(caller: Caller, body: RequestBody) -> Result<Response, Problem> {
+    change(&caller, None, body.json(EXAMPLE).await?).await
 }
 
 /// Lists the permissions on a queue.
 #[utoipa::path(
     get, path = "/queues/{queue}/rights", tag = "users", operation_id = "listQueueRights",
     params(QueueInPath),
-    responses((status = OK, description = "The permissions", body = Vec<RightsRecord>), ErrorResponses),
+    responses((status = OK, description = "The permissions", body = Vec<RightsRecord>)),
 )]
 pub async fn of_queue(caller: Caller, QueueInPath(queue): QueueInPath) -> Result<Json<Vec<RightsRecord>>, Problem> {
     list(&caller, Some(queue.as_str())).await
@@ -70,16 +62,14 @@ pub async fn of_queue(caller: Caller, QueueInPath(queue): QueueInPath) -> Result
     post, path = "/queues/{queue}/rights", tag = "users", operation_id = "changeQueueRights",
     params(QueueInPath),
     request_body = RightsChange,
-    responses((status = OK, description = "The permissions were changed", body = RightsChanged), ErrorResponses),
+    responses((status = OK, description = "The permissions were changed", body = RightsChanged)),
 )]
 pub async fn change_of_queue(
-    State(gateway): State<Gateway>,
     caller: Caller,
     QueueInPath(queue): QueueInPath,
-    headers: HeaderMap,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Response, Problem> {
-    change(&caller, Some(queue.as_str()), gateway.bodies.json(caller.user(), &headers, body, EXAMPLE).await?).await
+    change(&caller, Some(queue.as_str()), body.json(EXAMPLE).await?).await
 }
 
 fn kind(queue: Option<&str>) -> RightsOn {

@@ -13,14 +13,13 @@ use utoipa::IntoParams;
 use super::Problem;
 use super::caller::Caller;
 use super::limits::SEARCH_TIME_MAX;
-use super::openapi::ErrorResponses;
 use super::pages::{Pagination, page};
 use super::parameters::{MessageInPath, Parameters, QueueToRead, message_id, parsed};
 
 /// What to search for, and where. Exactly one of the first five parameters is required.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+#[serde(rename_all = "kebab-case")]
 pub struct SearchQuery {
     /// A message ID, the id of an outbox row, a correlation ID, or a part of a label.
     text: Option<String>,
@@ -34,25 +33,23 @@ pub struct SearchQuery {
     body: Option<String>,
     /// Only search this queue and its subqueues.
     queue: Option<String>,
-    /// Pagination cursor, taken from the `Link` header of the previous page.
-    after: Option<String>,
-    /// Maximum number of items per page.
-    #[param(value_type = Option<u32>, minimum = 1, maximum = 1000)]
-    limit: Option<String>,
 }
 
 /// Searches the messages at which the caller may peek. A page may be empty although the search is not finished.
 #[utoipa::path(
     get, path = "/messages", tag = "messages", operation_id = "findMessages",
-    params(SearchQuery),
+    params(SearchQuery, Pagination),
     responses(
-        (status = OK, description = "The messages that were found, without their bodies", body = Vec<FoundMessageRecord>,
-            headers(("Link" = String, description = "The URL of the next page, if there may be one"))),
-        ErrorResponses,
+        (status = OK, description = "The messages that were found, without their bodies",
+            body = Vec<FoundMessageRecord>),
     ),
 )]
-pub async fn find(caller: Caller, Parameters(wanted): Parameters<SearchQuery>) -> Result<Response, Problem> {
-    let SearchQuery { text, id, label, correlation_id, body, queue, after, limit } = wanted;
+pub async fn find(
+    caller: Caller,
+    Parameters(wanted): Parameters<SearchQuery>,
+    Parameters(pagination): Parameters<Pagination>,
+) -> Result<Response, Problem> {
+    let SearchQuery { text, id, label, correlation_id, body, queue } = wanted;
     let search = match (&text, &id, &label, &correlation_id, &body) {
         (Some(text), None, None, None, None) => MessageSearch::text(text),
         (None, Some(id), None, None, None) => MessageSearch::id(message_id(id)?),
@@ -62,7 +59,6 @@ pub async fn find(caller: Caller, Parameters(wanted): Parameters<SearchQuery>) -
         _ => return Err(Problem::malformed("specify one of text, id, label, correlation-id and body, as in ?body=17")),
     };
     let search = queue.as_deref().into_iter().fold(search, MessageSearch::queue);
-    let pagination = Pagination { after, limit };
     let (mut left, client, began) = (pagination.limit()?, caller.client().await?, Instant::now());
     let (mut records, mut next) = (Vec::new(), pagination.after.clone());
     loop {
@@ -88,7 +84,6 @@ pub async fn find(caller: Caller, Parameters(wanted): Parameters<SearchQuery>) -
 
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-#[serde(deny_unknown_fields)]
 pub struct Place {
     /// The message's position, such as 3.17. Without it, the queue and its scheduled messages are searched.
     place: Option<String>,
@@ -98,10 +93,7 @@ pub struct Place {
 #[utoipa::path(
     post, path = "/queues/{queue}/messages/{id}/remove", tag = "messages", operation_id = "removeMessage",
     params(QueueToRead, MessageInPath, Place),
-    responses(
-        (status = OK, description = "The message was deleted", body = MessageRemoved),
-        ErrorResponses,
-    ),
+    responses((status = OK, description = "The message was deleted", body = MessageRemoved)),
 )]
 pub async fn remove(
     caller: Caller,

@@ -1,21 +1,18 @@
 //! The routes that list and change the sites of the directory. Only the founder makes changes.
 
 use axum::Json;
-use axum::body::Body;
-use axum::extract::State;
-use axum::http::HeaderMap;
 use handfast_admin::prelude::*;
 use handfast_client::directory::{DirectoryChange, Site, SiteLink};
 use handfast_json::{DirectoryChanged, SiteRecord};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
+use super::Problem;
+use super::body::RequestBody;
 use super::caller::Caller;
 use super::directory::change;
 use super::machines::machine_names;
-use super::openapi::ErrorResponses;
 use super::parameters::{OtherSiteInPath, SiteInPath};
-use super::{Gateway, Problem};
 
 /// A link between two sites.
 #[derive(Debug, Default, Deserialize, ToSchema)]
@@ -37,7 +34,7 @@ pub struct GatesToSet {
 /// Lists the sites with their gates and links.
 #[utoipa::path(
     get, path = "/sites", tag = "directory", operation_id = "listSites",
-    responses((status = OK, description = "The sites, sorted by name", body = Vec<SiteRecord>), ErrorResponses),
+    responses((status = OK, description = "The sites, sorted by name", body = Vec<SiteRecord>)),
 )]
 pub async fn list(caller: Caller) -> Result<Json<Vec<SiteRecord>>, Problem> {
     Ok(Json(SiteRecord::all(&caller.client().await?.directory().await?)))
@@ -47,7 +44,7 @@ pub async fn list(caller: Caller) -> Result<Json<Vec<SiteRecord>>, Problem> {
 #[utoipa::path(
     put, path = "/sites/{site}", tag = "directory", operation_id = "createSite",
     params(SiteInPath),
-    responses((status = OK, description = "The site was created", body = DirectoryChanged), ErrorResponses),
+    responses((status = OK, description = "The site was created", body = DirectoryChanged)),
 )]
 pub async fn create(caller: Caller, SiteInPath(site): SiteInPath) -> Result<Json<DirectoryChanged>, Problem> {
     change(&caller, DirectoryChange::CreateSite(site.parse()?)).await
@@ -57,7 +54,7 @@ pub async fn create(caller: Caller, SiteInPath(site): SiteInPath) -> Result<Json
 #[utoipa::path(
     delete, path = "/sites/{site}", tag = "directory", operation_id = "removeSite",
     params(SiteInPath),
-    responses((status = OK, description = "The site was removed", body = DirectoryChanged), ErrorResponses),
+    responses((status = OK, description = "The site was removed", body = DirectoryChanged)),
 )]
 pub async fn remove(caller: Caller, SiteInPath(site): SiteInPath) -> Result<Json<DirectoryChanged>, Problem> {
     change(&caller, DirectoryChange::RemoveSite(site.parse()?)).await
@@ -68,17 +65,15 @@ pub async fn remove(caller: Caller, SiteInPath(site): SiteInPath) -> Result<Json
     put, path = "/sites/{site}/links/{other}", tag = "directory", operation_id = "linkSites",
     params(SiteInPath, OtherSiteInPath),
     request_body = Option<LinkToSet>,
-    responses((status = OK, description = "The link has this cost", body = DirectoryChanged), ErrorResponses),
+    responses((status = OK, description = "The link has this cost", body = DirectoryChanged)),
 )]
 pub async fn link(
-    State(gateway): State<Gateway>,
     caller: Caller,
     SiteInPath(from): SiteInPath,
     OtherSiteInPath(to): OtherSiteInPath,
-    headers: HeaderMap,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Json<DirectoryChanged>, Problem> {
-    let LinkToSet { cost } = gateway.bodies.json(caller.user(), &headers, body, r#"{"cost": 3}"#).await?;
+    let LinkToSet { cost } = body.json(r#"{"cost": 3}"#).await?;
     let link = SiteLink { from: from.parse()?, to: to.parse()?, cost: cost.unwrap_or(1) };
     change(&caller, DirectoryChange::LinkSites(link)).await
 }
@@ -88,15 +83,13 @@ pub async fn link(
     put, path = "/sites/{site}/gates", tag = "directory", operation_id = "setGates",
     params(SiteInPath),
     request_body = GatesToSet,
-    responses((status = OK, description = "The site has these gates", body = DirectoryChanged), ErrorResponses),
+    responses((status = OK, description = "The site has these gates", body = DirectoryChanged)),
 )]
 pub async fn set_gates(
-    State(gateway): State<Gateway>,
     caller: Caller,
     SiteInPath(site): SiteInPath,
-    headers: HeaderMap,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Json<DirectoryChanged>, Problem> {
-    let GatesToSet { gates } = gateway.bodies.json(caller.user(), &headers, body, r#"{"gates": ["hub-b"]}"#).await?;
+    let GatesToSet { gates } = body.json(r#"{"gates": ["hub-b"]}"#).await?;
     change(&caller, DirectoryChange::SetGates(Site { name: site.parse()?, gates: machine_names(gates)? })).await
 }

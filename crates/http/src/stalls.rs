@@ -7,13 +7,12 @@ use handfast_json::{StallRecord, StalledRejected};
 
 use super::Problem;
 use super::caller::Caller;
-use super::openapi::ErrorResponses;
 use super::parameters::QueueInPath;
 
 /// Lists the queues whose consumers cannot process their messages.
 #[utoipa::path(
     get, path = "/stalls", tag = "queues", operation_id = "listStalls",
-    responses((status = OK, description = "The stalled queues", body = Vec<StallRecord>), ErrorResponses),
+    responses((status = OK, description = "The stalled queues", body = Vec<StallRecord>)),
 )]
 pub async fn list(caller: Caller) -> Result<Json<Vec<StallRecord>>, Problem> {
     Ok(Json(caller.client().await?.stalls().await?.into_iter().map(StallRecord::from).collect()))
@@ -23,7 +22,7 @@ pub async fn list(caller: Caller) -> Result<Json<Vec<StallRecord>>, Problem> {
 #[utoipa::path(
     post, path = "/queues/{queue}/reject-stalled", tag = "queues", operation_id = "rejectStalled",
     params(QueueInPath),
-    responses((status = OK, description = "The messages were dead-lettered", body = StalledRejected), ErrorResponses),
+    responses((status = OK, description = "The messages were dead-lettered", body = StalledRejected)),
 )]
 pub async fn reject(caller: Caller, QueueInPath(queue): QueueInPath) -> Result<Response, Problem> {
     let dead_lettered = caller.client().await?.reject_stalled(queue.as_str()).await?;

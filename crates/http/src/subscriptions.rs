@@ -1,19 +1,16 @@
 //! The routes that list and change the subscriptions of topics.
 
 use axum::Json;
-use axum::body::Body;
-use axum::extract::State;
-use axum::http::HeaderMap;
 use axum::response::{IntoResponse, Response};
 use handfast_json::{SubscriptionChanged, SubscriptionRecord};
 use handfast_protocol::Filter;
 use serde::Deserialize;
 use utoipa::ToSchema;
 
+use super::Problem;
+use super::body::RequestBody;
 use super::caller::Caller;
-use super::openapi::ErrorResponses;
 use super::parameters::QueueInPath;
-use super::{Gateway, Problem};
 
 const EXAMPLE: &str = r#"{"queue": "emea", "where": ["region=emea"]}"#;
 
@@ -37,8 +34,8 @@ pub struct Subscriber {
 }
 
 impl Subscriber {
-    async fn read(gateway: &Gateway, caller: &Caller, headers: &HeaderMap, body: Body) -> Result<Subscriber, Problem> {
-        let mut subscriber: Subscriber = gateway.bodies.json(caller.user(), headers, body, EXAMPLE).await?;
+    async fn read(body: RequestBody) -> Result<Subscriber, Problem> {
+        let mut subscriber: Subscriber = body.json(EXAMPLE).await?;
         subscriber.conditions.extend(subscriber.selector.as_deref().map(Filter::condition_of));
         Ok(subscriber)
     }
@@ -57,7 +54,7 @@ impl Subscriber {
 #[utoipa::path(
     get, path = "/queues/{queue}/subscriptions", tag = "queues", operation_id = "listSubscriptions",
     params(QueueInPath),
-    responses((status = OK, description = "The subscriptions", body = Vec<SubscriptionRecord>), ErrorResponses),
+    responses((status = OK, description = "The subscriptions", body = Vec<SubscriptionRecord>)),
 )]
 pub async fn list(caller: Caller, QueueInPath(queue): QueueInPath) -> Result<Json<Vec<SubscriptionRecord>>, Problem> {
     let views = caller.client().await?.subscriptions(queue.as_str()).await?;
@@ -69,16 +66,14 @@ pub async fn list(caller: Caller, QueueInPath(queue): QueueInPath) -> Result<Jso
     post, path = "/queues/{queue}/subscribe", tag = "queues", operation_id = "subscribe",
     params(QueueInPath),
     request_body = Subscriber,
-    responses((status = OK, description = "The filter was added", body = SubscriptionChanged), ErrorResponses),
+    responses((status = OK, description = "The filter was added", body = SubscriptionChanged)),
 )]
 pub async fn subscribe(
-    State(gateway): State<Gateway>,
     caller: Caller,
     QueueInPath(topic): QueueInPath,
-    headers: HeaderMap,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Response, Problem> {
-    let subscriber = Subscriber::read(&gateway, &caller, &headers, body).await?;
+    let subscriber = Subscriber::read(body).await?;
     let (client, topic) = (caller.client().await?, topic.as_str());
     match subscriber.on_demand {
         false if subscriber.replace => client.resubscribe(topic, &subscriber.queue, &subscriber.conditions()).await?,
@@ -96,16 +91,14 @@ pub async fn subscribe(
     post, path = "/queues/{queue}/unsubscribe", tag = "queues", operation_id = "unsubscribe",
     params(QueueInPath),
     request_body = Subscriber,
-    responses((status = OK, description = "The filter was removed", body = SubscriptionChanged), ErrorResponses),
+    responses((status = OK, description = "The filter was removed", body = SubscriptionChanged)),
 )]
 pub async fn unsubscribe(
-    State(gateway): State<Gateway>,
     caller: Caller,
     QueueInPath(topic): QueueInPath,
-    headers: HeaderMap,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Response, Problem> {
-    let subscriber = Subscriber::read(&gateway, &caller, &headers, body).await?;
+    let subscriber = Subscriber::read(body).await?;
     if subscriber.on_demand || subscriber.replace {
         let field = if subscriber.on_demand { "on_demand" } else { "replace" };
         return Err(Problem::malformed(format!("{field}: omit it to unsubscribe")));

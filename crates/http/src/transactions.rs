@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use axum::Json;
-use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
@@ -16,12 +15,13 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 use utoipa::{IntoParams, ToSchema};
 
+use super::body::{Content, RequestBody};
 use super::caller::{Caller, SessionWatch};
 use super::causes::DatabaseError;
 use super::limits::{REQUEST_AWAITED_FOR, REQUEST_CHECK_INTERVAL, TRANSACTION_TIMEOUT_MAX};
 use super::messages::{RequestMessages, Scheduling, idempotency_key, read_messages, sent};
 use super::open_transactions::NotOpen;
-use super::openapi::{ErrorResponses, MessageHeaders, MessageToSend, RawBody, TransactionHeaders};
+use super::openapi::{MessageHeaders, MessageToSend, RawBody, TransactionHeaders};
 use super::parameters::{MessageInPath, Parameters, QueueInPath, TransactionInPath, duration};
 use super::party::Party;
 use super::properties::refuse_properties;
@@ -30,7 +30,6 @@ use super::{Gateway, Problem};
 
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-#[serde(deny_unknown_fields)]
 pub struct BeginQuery {
     /// The duration after which the transaction is rolled back automatically, such as 5m.
     timeout: Option<String>,
@@ -46,7 +45,6 @@ pub struct BeginQuery {
                 ("Handfast-Transaction" = String, description = "The ID of the transaction"),
                 ("Handfast-Deadline" = String, description = "The time at which the transaction times out"),
             )),
-        ErrorResponses,
     ),
 )]
 pub async fn begin(
@@ -78,7 +76,6 @@ pub fn active() -> KnownOutcome {
     params(QueueInPath, MessageInPath, TransactionHeaders),
     responses(
         (status = OK, description = "The message is cancelled, or will be when the transaction commits", body = MessageCancelled),
-        ErrorResponses,
     ),
 )]
 pub async fn cancel(
@@ -128,7 +125,6 @@ impl Target {
     )),
     responses(
         (status = CREATED, description = "The messages are sent when the transaction commits", body = MessageSent),
-        ErrorResponses,
     ),
 )]
 pub async fn send(
@@ -138,11 +134,11 @@ pub async fn send(
     Parameters(target): Parameters<Target>,
     Parameters(scheduling): Parameters<Scheduling>,
     headers: HeaderMap,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Response, Problem> {
     gateway.transactions.named(&headers, Some(id), caller.user())?;
     let queue = target.queue()?.ok_or_else(|| Problem::malformed("specify the queue, as in ?queue=orders"))?;
-    let mut incoming = read_messages(&gateway.bodies, caller.user(), &scheduling, &headers, body).await?;
+    let mut incoming = read_messages(&scheduling, &headers, body).await?;
     incoming.options = incoming.options.once(idempotency_key(&headers)?.unwrap_or_default());
     send_in(&gateway.transactions, id, &caller, &queue, incoming).await
 }
@@ -169,10 +165,7 @@ pub async fn send_in(
         (RawBody = "application/octet-stream"),
         (Vec<MessageToSend> = "application/vnd.handfast+json"),
     )),
-    responses(
-        (status = OK, description = "The transaction has committed", body = TransactionOutcome),
-        ErrorResponses,
-    ),
+    responses((status = OK, description = "The transaction has committed", body = TransactionOutcome)),
 )]
 pub async fn commit(
     State(gateway): State<Gateway>,
@@ -181,7 +174,7 @@ pub async fn commit(
     Parameters(target): Parameters<Target>,
     Parameters(scheduling): Parameters<Scheduling>,
     headers: HeaderMap,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Response, Problem> {
     const NO_QUEUE: &str = "specify the queue for the messages, as in ?queue=orders";
     gateway.transactions.named(&headers, Some(id), caller.user())?;
@@ -191,8 +184,8 @@ pub async fn commit(
         )));
     }
     let last = match target.queue()? {
-        Some(queue) => Some((queue, read_messages(&gateway.bodies, caller.user(), &scheduling, &headers, body).await?)),
-        None if gateway.bodies.is_empty(caller.user(), &headers, body).await? && scheduling.options()?.is_none() => {
+        Some(queue) => Some((queue, read_messages(&scheduling, &headers, body).await?)),
+        None if body.take(Content::Json).await?.bytes.is_empty() && scheduling.options()?.is_none() => {
             refuse_properties(&headers, NO_QUEUE)?;
             None
         }
@@ -341,22 +334,18 @@ pub enum BlameWord {
     delete, path = "/transactions/{id}", tag = "transactions", operation_id = "rollBack",
     params(TransactionInPath, TransactionHeaders),
     request_body(content = Option<Failure>),
-    responses(
-        (status = OK, description = "The transaction was rolled back", body = RolledBack),
-        ErrorResponses,
-    ),
+    responses((status = OK, description = "The transaction was rolled back", body = RolledBack)),
 )]
 pub async fn roll_back(
     State(gateway): State<Gateway>,
     caller: Caller,
     TransactionInPath(id): TransactionInPath,
     headers: HeaderMap,
-    body: Body,
+    body: RequestBody,
 ) -> Result<Response, Problem> {
     gateway.transactions.named(&headers, Some(id), caller.user())?;
     let example = r#"{"blame": "message", "error": "no such customer"}"#;
-    let Failure { blame, error, retry_after, causes } =
-        gateway.bodies.json(caller.user(), &headers, body, example).await?;
+    let Failure { blame, error, retry_after, causes } = body.json(example).await?;
     let delay = duration("retry_after", retry_after.as_deref(), RETRY_AFTER_MAX)?;
     if delay.is_some() && !matches!(blame, BlameWord::None) {
         return Err(Problem::malformed("retry_after counts no failure, so it takes no blame".to_owned()));
@@ -425,10 +414,7 @@ async fn take_when_free<'a>(table: &'a TransactionTable, id: Party, caller: &Cal
 #[utoipa::path(
     get, path = "/transactions/{id}", tag = "transactions", operation_id = "showOutcome",
     params(TransactionInPath, TransactionHeaders),
-    responses(
-        (status = OK, description = "The outcome", body = TransactionOutcome),
-        ErrorResponses,
-    ),
+    responses((status = OK, description = "The outcome", body = TransactionOutcome)),
 )]
 pub async fn outcome(
     State(gateway): State<Gateway>,

@@ -3,9 +3,7 @@
 use std::time::Duration;
 
 use axum::Json;
-use axum::body::Body;
-use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use handfast_admin::prelude::*;
 use handfast_admin::{MadeKey, NewKey};
@@ -13,11 +11,11 @@ use handfast_json::{KeyRecord, UserChanged, UserRecord};
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 
+use super::Problem;
+use super::body::RequestBody;
 use super::caller::Caller;
-use super::openapi::ErrorResponses;
 use super::pages::{Pagination, page};
 use super::parameters::{ApiKeyInPath, GroupInPath, Parameters, UserInPath, duration};
-use super::{Gateway, Problem};
 
 /// A new user and its first key.
 #[derive(Debug, Default, Deserialize, ToSchema)]
@@ -49,7 +47,6 @@ impl KeyToAdd {
 /// What happens to the queues of a removed user or group.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-#[serde(deny_unknown_fields)]
 pub struct UserRemoval {
     /// The user or group that becomes the owner of its queues.
     heir: Option<String>,
@@ -67,11 +64,7 @@ fn key_created(user: &str, made: &MadeKey) -> Response {
 #[utoipa::path(
     get, path = "/users", tag = "users", operation_id = "listUsers",
     params(Pagination),
-    responses(
-        (status = OK, description = "The users and groups", body = Vec<UserRecord>,
-            headers(("Link" = String, description = "The URL of the next page, if there may be one"))),
-        ErrorResponses,
-    ),
+    responses((status = OK, description = "The users and groups", body = Vec<UserRecord>)),
 )]
 pub async fn list(caller: Caller, Parameters(pagination): Parameters<Pagination>) -> Result<Response, Problem> {
     let limit = pagination.limit()? as usize;
@@ -89,17 +82,11 @@ pub async fn list(caller: Caller, Parameters(pagination): Parameters<Pagination>
     put, path = "/users/{user}", tag = "users", operation_id = "addUser",
     params(UserInPath),
     request_body = Option<UserToAdd>,
-    responses((status = CREATED, description = "The key, which is never shown again", body = KeyRecord), ErrorResponses),
+    responses((status = CREATED, description = "The key, which is never shown again", body = KeyRecord)),
 )]
-pub async fn add(
-    State(gateway): State<Gateway>,
-    caller: Caller,
-    UserInPath(user): UserInPath,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<Response, Problem> {
+pub async fn add(caller: Caller, UserInPath(user): UserInPath, body: RequestBody) -> Result<Response, Problem> {
     const EXAMPLE: &str = r#"{"groups": ["tills"], "key": {"expires": "90d"}}"#;
-    let UserToAdd { groups, key } = gateway.bodies.json(caller.user(), &headers, body, EXAMPLE).await?;
+    let UserToAdd { groups, key } = body.json(EXAMPLE).await?;
     let groups: Vec<&str> = groups.iter().map(String::as_str).collect();
     Ok(key_created(&user, &caller.client().await?.add_user(&user, &groups, key.parsed()?).await?))
 }
@@ -108,7 +95,7 @@ pub async fn add(
 #[utoipa::path(
     delete, path = "/users/{user}", tag = "users", operation_id = "removeUser",
     params(UserInPath, UserRemoval),
-    responses((status = OK, description = "The user or group was removed", body = UserChanged), ErrorResponses),
+    responses((status = OK, description = "The user or group was removed", body = UserChanged)),
 )]
 pub async fn remove(
     caller: Caller,
@@ -123,7 +110,7 @@ pub async fn remove(
 #[utoipa::path(
     put, path = "/groups/{group}", tag = "users", operation_id = "addGroup",
     params(GroupInPath),
-    responses((status = CREATED, description = "The group was created", body = UserChanged), ErrorResponses),
+    responses((status = CREATED, description = "The group was created", body = UserChanged)),
 )]
 pub async fn add_group(caller: Caller, GroupInPath(group): GroupInPath) -> Result<Response, Problem> {
     caller.client().await?.add_group(&group).await?;
@@ -134,7 +121,7 @@ pub async fn add_group(caller: Caller, GroupInPath(group): GroupInPath) -> Resul
 #[utoipa::path(
     put, path = "/users/{user}/groups/{group}", tag = "users", operation_id = "joinGroup",
     params(UserInPath, GroupInPath),
-    responses((status = OK, description = "The user is a member", body = UserChanged), ErrorResponses),
+    responses((status = OK, description = "The user is a member", body = UserChanged)),
 )]
 pub async fn join(
     caller: Caller,
@@ -149,7 +136,7 @@ pub async fn join(
 #[utoipa::path(
     delete, path = "/users/{user}/groups/{group}", tag = "users", operation_id = "leaveGroup",
     params(UserInPath, GroupInPath),
-    responses((status = OK, description = "The user is not a member", body = UserChanged), ErrorResponses),
+    responses((status = OK, description = "The user is not a member", body = UserChanged)),
 )]
 pub async fn leave(
     caller: Caller,
@@ -165,17 +152,11 @@ pub async fn leave(
     post, path = "/users/{user}/keys", tag = "users", operation_id = "addKey",
     params(UserInPath),
     request_body = Option<KeyToAdd>,
-    responses((status = CREATED, description = "The key, which is never shown again", body = KeyRecord), ErrorResponses),
+    responses((status = CREATED, description = "The key, which is never shown again", body = KeyRecord)),
 )]
-pub async fn add_key(
-    State(gateway): State<Gateway>,
-    caller: Caller,
-    UserInPath(user): UserInPath,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<Response, Problem> {
+pub async fn add_key(caller: Caller, UserInPath(user): UserInPath, body: RequestBody) -> Result<Response, Problem> {
     const EXAMPLE: &str = r#"{"label": "till 7", "expires": "90d"}"#;
-    let key: KeyToAdd = gateway.bodies.json(caller.user(), &headers, body, EXAMPLE).await?;
+    let key: KeyToAdd = body.json(EXAMPLE).await?;
     Ok(key_created(&user, &caller.client().await?.add_key(&user, key.parsed()?).await?))
 }
 
@@ -183,7 +164,7 @@ pub async fn add_key(
 #[utoipa::path(
     delete, path = "/users/{user}/keys/{key}", tag = "users", operation_id = "dropKey",
     params(UserInPath, ApiKeyInPath),
-    responses((status = OK, description = "The key was revoked", body = UserChanged), ErrorResponses),
+    responses((status = OK, description = "The key was revoked", body = UserChanged)),
 )]
 pub async fn drop_key(
     caller: Caller,
