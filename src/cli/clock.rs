@@ -6,7 +6,7 @@ use handfast_json::ClockChanged;
 use super::output::print_done;
 use super::{CommandError, Ended, Options};
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, clap::Subcommand)]
 #[command(after_help = "\
 `handfast status` says whether one of these commands is needed. Both declare that the clock is right. If it is wrong, \
 correct it instead.
@@ -14,13 +14,7 @@ correct it instead.
 Examples:
   handfast clock confirm
   handfast clock repair")]
-pub struct Args {
-    #[command(subcommand)]
-    command: Command,
-}
-
-#[derive(Debug, clap::Subcommand)]
-enum Command {
+pub enum Action {
     /// Follow a forward jump of a single server's clock now; messages expire and become due accordingly
     #[command(after_help = "Examples:\n  handfast clock confirm")]
     Confirm,
@@ -29,13 +23,13 @@ enum Command {
     Repair,
 }
 
-impl Args {
+impl Action {
     pub async fn run(self, options: &Options) -> Result<Ended, CommandError> {
         let handfast = options.connect().await?;
         let record = ClockChanged {
-            result: match self.command {
-                Command::Confirm => handfast.confirm_clock().await?,
-                Command::Repair => handfast.repair_clock().await?,
+            result: match self {
+                Action::Confirm => handfast.confirm_clock().await?,
+                Action::Repair => handfast.repair_clock().await?,
             },
         };
         print_done(options.output, &record, &record.result)?;

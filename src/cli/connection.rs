@@ -15,7 +15,7 @@ use super::{CommandError, Ended, Options, OutputFormat};
 /// The largest page that a server returns.
 const PAGE: u32 = 1_000;
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, clap::Subcommand)]
 #[command(after_help = "\
 Open HTTP transactions and running HTTP requests count as connections.
 
@@ -25,13 +25,7 @@ Examples:
   handfast connection list --held-for 30s
   handfast connection show 4-1027
   handfast connection close 4-1027")]
-pub struct Args {
-    #[command(subcommand)]
-    action: Action,
-}
-
-#[derive(Debug, clap::Subcommand)]
-enum Action {
+pub enum Action {
     /// List the connections of other clients, oldest first
     List {
         /// Only list the connections of this user
@@ -59,10 +53,10 @@ enum Action {
     },
 }
 
-impl Args {
+impl Action {
     pub async fn run(self, options: &Options) -> Result<Ended, CommandError> {
         let (handfast, output) = (options.connect().await?, options.output);
-        match self.action {
+        match self {
             Action::List { user, queue, held_for } => {
                 let filter = user.as_deref().into_iter().fold(ConnectionFilter::new(), ConnectionFilter::user);
                 let filter = queue.iter().map(QueueName::as_str).fold(filter, ConnectionFilter::queue);

@@ -21,7 +21,7 @@ const DEAD_LETTERS: &str = "dead-letter";
 
 const RETURNED_AT_ONCE: usize = 100;
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, clap::Subcommand)]
 #[command(after_help = "\
 Examples:
   handfast dead-letter list --queue orders
@@ -31,13 +31,7 @@ Examples:
   handfast dead-letter groups
   handfast dead-letter return --group 7c1e0a92b3
   handfast dead-letter return --all --queue orders --to orders-again")]
-pub struct Args {
-    #[command(subcommand)]
-    action: Action,
-}
-
-#[derive(Debug, clap::Subcommand)]
-enum Action {
+pub enum Action {
     /// List dead letters, oldest first
     List {
         /// Only list dead letters from this source queue
@@ -96,10 +90,10 @@ fn letter_id(text: &str) -> Result<MessageId, Infallible> {
     Ok(MessageId::of_dead_letter(text))
 }
 
-impl Args {
+impl Action {
     pub async fn run(self, options: &Options) -> Result<Ended, CommandError> {
         let (handfast, output) = (options.connect().await?, options.output);
-        match self.action {
+        match self {
             Action::List { queue, r#in } => {
                 list(output, DeadLetterPages::new(&handfast, r#in.as_str(), queue.as_ref())).await?;
             }

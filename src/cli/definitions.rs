@@ -12,7 +12,7 @@ use super::output::{counted, print_done, print_list, print_note, print_one};
 use super::subscriptions::warn_of_suspended;
 use super::{CommandError, Ended, Options, OutputFormat};
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, clap::Subcommand)]
 #[command(after_help = "\
 The file is TOML. It has users, groups, permissions, queues with their settings, subscriptions, remotes and resources, \
 and neither keys nor passwords nor messages.
@@ -21,13 +21,7 @@ Examples:
   handfast definitions export > handfast.toml
   handfast definitions apply handfast.toml --dry-run
   handfast definitions apply handfast.toml")]
-pub struct Args {
-    #[command(subcommand)]
-    action: Action,
-}
-
-#[derive(Debug, clap::Subcommand)]
-enum Action {
+pub enum Action {
     /// Print the server's definitions
     Export,
     /// Make the server match a file; objects that the file does not name are left alone
@@ -42,9 +36,9 @@ enum Action {
     },
 }
 
-impl Args {
+impl Action {
     pub fn run(self, options: &Options) -> Result<Ended, CommandError> {
-        let Action::Apply { file, dry_run } = self.action else { return options.block_on(export(options)) };
+        let Action::Apply { file, dry_run } = self else { return options.block_on(export(options)) };
         let bytes = read(&file)
             .map_err(|cause| CommandError::Definitions(format!("cannot read {}: {cause}", file.display())))?;
         // The runtime starts afterwards, because what its threads reserve counts towards a limit of the address space.

@@ -21,7 +21,7 @@ const TOKEN_INPUT_BYTES_MAX: u64 = 4 << 10;
 
 const TOKEN_VARIABLE: &str = "HANDFAST_DIRECTORY_TOKEN";
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, clap::Subcommand)]
 #[command(after_help = "\
 The servers of a directory are its machines, and are known by their --name. They deliver to each other without \
 `remote add`. The machine that created the directory is its founder.
@@ -31,13 +31,7 @@ Examples:
   handfast directory invite shop-b --site plant
   handfast directory join https://hub:1801 --token - < token
   handfast directory show")]
-pub struct Args {
-    #[command(subcommand)]
-    action: Action,
-}
-
-#[derive(Debug, clap::Subcommand)]
-enum Action {
+pub enum Action {
     /// Create a directory, with this server as its founder
     Create {
         /// Name of the directory
@@ -75,10 +69,10 @@ enum Action {
     Adopt,
 }
 
-impl Args {
+impl Action {
     pub async fn run(self, options: &Options) -> Result<Ended, CommandError> {
         let (handfast, output) = (options.connect().await?, options.output);
-        match self.action {
+        match self {
             Action::Create { name, site } => {
                 let sentence = format!("directory {name} created, with the site {site}");
                 change(&handfast, output, DirectoryChange::Create { name, site }, &sentence).await?;

@@ -243,94 +243,34 @@ impl From<RequestError> for CommandError {
     }
 }
 
-impl From<ConnectError> for CommandError {
-    fn from(error: ConnectError) -> CommandError {
-        match error {
-            ConnectError::Request(error) => error.into(),
-            error => CommandError::Connect(error),
+/// Wraps an error in its variant, boxed if the variant is. With `unless`, the error inside is converted instead, so
+/// that an unreachable server is reported alike for all commands.
+macro_rules! wrap {
+    ($error:ident in $variant:ident $(unless $inner:ident)?) => {
+        impl From<$error> for CommandError {
+            fn from(error: $error) -> CommandError {
+                $(if let $error::$inner(error) = error {
+                    return error.into();
+                })?
+                CommandError::$variant(error.into())
+            }
         }
-    }
+    };
 }
 
-impl From<SendError> for CommandError {
-    fn from(error: SendError) -> CommandError {
-        match error {
-            SendError::Request(error) => error.into(),
-            error => CommandError::Send(error),
-        }
-    }
-}
-
-impl From<ReceiveError> for CommandError {
-    fn from(error: ReceiveError) -> CommandError {
-        match error {
-            ReceiveError::Request(error) => error.into(),
-            error => CommandError::Receive(error),
-        }
-    }
-}
-
-impl From<ReplyError> for CommandError {
-    fn from(error: ReplyError) -> CommandError {
-        match error {
-            ReplyError::Send(error) => error.into(),
-            error => CommandError::Reply(error),
-        }
-    }
-}
-
-impl From<ProducerError> for CommandError {
-    fn from(error: ProducerError) -> CommandError {
-        match error {
-            ProducerError::Request(error) => error.into(),
-            error => CommandError::Producer(error),
-        }
-    }
-}
-
+wrap!(ConnectError in Connect unless Request);
+wrap!(SendError in Send unless Request);
+wrap!(ReceiveError in Receive unless Request);
+wrap!(ReplyError in Reply unless Send);
+wrap!(ProducerError in Producer unless Request);
+wrap!(ImportFailed in Import);
 #[cfg(target_os = "linux")]
-impl From<ServeError> for CommandError {
-    fn from(error: ServeError) -> CommandError {
-        CommandError::Serve(Box::new(error))
-    }
-}
-
-impl From<ImportFailed> for CommandError {
-    fn from(error: ImportFailed) -> CommandError {
-        CommandError::Import(Box::new(error))
-    }
-}
-
+wrap!(ServeError in Serve);
 #[cfg(target_os = "linux")]
-impl From<TriggerError> for CommandError {
-    fn from(error: TriggerError) -> CommandError {
-        match error {
-            TriggerError::Request(error) => error.into(),
-            error => CommandError::Trigger(Box::new(error)),
-        }
-    }
-}
-
+wrap!(TriggerError in Trigger unless Request);
 #[cfg(target_os = "linux")]
-impl From<BenchError> for CommandError {
-    fn from(error: BenchError) -> CommandError {
-        match error {
-            BenchError::Request(error) => error.into(),
-            error => CommandError::Bench(Box::new(error)),
-        }
-    }
-}
-
+wrap!(BenchError in Bench unless Request);
 #[cfg(target_os = "linux")]
-impl From<CrashTestError> for CommandError {
-    fn from(error: CrashTestError) -> CommandError {
-        CommandError::CrashTest(Box::new(error))
-    }
-}
-
+wrap!(CrashTestError in CrashTest);
 #[cfg(target_os = "linux")]
-impl From<RecoverError> for CommandError {
-    fn from(error: RecoverError) -> CommandError {
-        CommandError::Recover(Box::new(error))
-    }
-}
+wrap!(RecoverError in Recover);

@@ -12,7 +12,7 @@ use handfast_json::{IssuerChanged, IssuerRecord, UserChanged};
 use super::output::{print_done, print_list, print_one, print_pairs};
 use super::{CommandError, Ended, Options, OutputFormat};
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, clap::Subcommand)]
 #[command(after_help = "\
 The first issuer turns authentication on. An account is admitted if its subject is bound to a user, or if it has a \
 mapped group.
@@ -21,13 +21,7 @@ Examples:
   handfast issuer add staff https://id.example.org --audience handfast
   handfast user oidc-group administrators staff queue-admins
   handfast issuer show staff")]
-pub struct Args {
-    #[command(subcommand)]
-    action: Action,
-}
-
-#[derive(Debug, clap::Subcommand)]
-enum Action {
+pub enum Action {
     /// Accept the tokens of an identity provider, or replace an issuer's settings
     Add {
         /// Name of the issuer
@@ -98,13 +92,13 @@ fn read_ca(path: &str) -> io::Result<String> {
     if text.len() > CA_BYTES_MAX { Err(io::Error::other("the file is larger than 64 KiB")) } else { Ok(text) }
 }
 
-impl Args {
+impl Action {
     pub async fn run(self, options: &Options) -> Result<Ended, CommandError> {
         let (handfast, output) = (options.connect().await?, options.output);
         let done = |issuer: &str, action: &'static str| {
             print_done(output, &IssuerChanged { issuer, action }, &format!("issuer {issuer} {action}"))
         };
-        match self.action {
+        match self {
             Action::Add { name, url, audience, console_client, groups_claim, ca, bare_client_ids } => {
                 let mut settings = IssuerSettings::new(url, audience);
                 (settings.console_client, settings.groups_claim, settings.ca) = (console_client, groups_claim, ca);

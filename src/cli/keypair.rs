@@ -8,7 +8,7 @@ use handfast_json::KeyPairCreated;
 use super::output::print_done;
 use super::{CommandError, Ended, Options};
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, clap::Subcommand)]
 #[command(after_help = "\
 Use one pair for signing and another for encryption. P-256 keys from OpenSSL work too.
 
@@ -17,13 +17,7 @@ Examples:
   handfast user signing-key shop shop.pub
   handfast keypair create payroll
   handfast queue set payroll --recipient payroll.pub")]
-pub struct Args {
-    #[command(subcommand)]
-    action: Action,
-}
-
-#[derive(Debug, clap::Subcommand)]
-enum Action {
+pub enum Action {
     /// Write a new private key to NAME.key and its public key to NAME.pub, and print the key ID; overwrites nothing
     Create {
         /// Name of the two files, without their extensions
@@ -32,9 +26,9 @@ enum Action {
     },
 }
 
-impl Args {
+impl Action {
     pub fn run(self, options: &Options) -> Result<Ended, CommandError> {
-        let Action::Create { name } = self.action;
+        let Action::Create { name } = self;
         let [private, public] = ["key", "pub"].map(|extension| PathBuf::from(format!("{name}.{extension}")));
         let id = create_key_files(&private, &public)?.id().to_string();
         let record = KeyPairCreated { id: id.clone(), private_key_file: &private, public_key_file: &public };

@@ -17,7 +17,7 @@ use super::{CommandError, Ended, Options, OutputFormat, machine_reports};
 /// Stands for an empty list of routers, and for no address.
 const NONE: &str = "none";
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, clap::Subcommand)]
 #[command(after_help = "\
 Examples:
   handfast machine list
@@ -25,13 +25,7 @@ Examples:
   handfast machine set till-7 --in-routers hub-b --out-routers hub-b
   handfast machine address default https://shop-b.example:1801
   handfast machine move berlin")]
-pub struct Args {
-    #[command(subcommand)]
-    action: Action,
-}
-
-#[derive(Debug, clap::Subcommand)]
-enum Action {
+pub enum Action {
     /// List all machines, with this server's connections to them
     List,
     /// At the founder: change a machine's home site or its part in routing
@@ -75,7 +69,7 @@ enum Action {
 
 #[derive(Debug, clap::Args)]
 #[group(required = true, multiple = true)]
-struct Changes {
+pub struct Changes {
     /// Home site of the machine
     #[arg(long)]
     site: Option<SiteName>,
@@ -122,10 +116,10 @@ impl From<Changes> for MachineChange {
     }
 }
 
-impl Args {
+impl Action {
     pub async fn run(self, options: &Options) -> Result<Ended, CommandError> {
         let handfast = options.connect().await?;
-        let (sentence, wanted) = match self.action {
+        let (sentence, wanted) = match self {
             Action::List => return list(&handfast, options.output).await,
             Action::Reports => return machine_reports::list(&handfast, options.output).await,
             Action::Forget { name } => return machine_reports::forget(&handfast, options.output, &name).await,

@@ -20,7 +20,7 @@ const GONE_AFTER: Duration = Duration::from_secs(5);
 
 const POLL_PAUSE: Duration = Duration::from_millis(50);
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, clap::Subcommand)]
 #[command(after_help = "\
 To add a member, start a server on an empty directory with `handfast serve --join URL`. Listing the members requires \
 the GetProperties permission, and the other commands require an administrator.
@@ -30,13 +30,7 @@ Examples:
   handfast member lead beta
   handfast member remove gamma
   handfast member recover --data /var/lib/handfast/data --show")]
-pub struct Args {
-    #[command(subcommand)]
-    action: Action,
-}
-
-#[derive(Debug, clap::Subcommand)]
-enum Action {
+pub enum Action {
     /// List the members, and show how many may fail; also works while there is no leader
     List,
     /// Remove a member permanently; fails if the remaining members would have no quorum
@@ -55,9 +49,9 @@ enum Action {
     Recover(member_recover::Args),
 }
 
-impl Args {
+impl Action {
     pub async fn run(self, options: &Options) -> Result<Ended, CommandError> {
-        match self.action {
+        match self {
             Action::List => list(options).await?,
             Action::Remove { name } => remove(options, name).await?,
             Action::Lead { name } => lead(options, name).await?,

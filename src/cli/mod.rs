@@ -1,6 +1,6 @@
 //! The `handfast` command line. Commands send requests to a server and print the responses as text or JSON.
 //!
-//! To add a command group, write a module with an `Args` type and a `run` method, then add a variant to `Command`, an
+//! To add a command group, write a module with an `Action` enum and its `run`, then add a variant to `Command`, an
 //! arm to `Command::run`, and its name to a group in `help`. The output of `--output json` is a stable interface,
 //! described in `docs/reference/json.md`.
 
@@ -34,11 +34,14 @@ mod key_order;
 mod keypair;
 mod log;
 mod machine;
+mod machine_reports;
 mod member;
 mod messages;
 mod odbc;
 mod options;
 mod order_key;
+mod orphans;
+mod outbox;
 mod output;
 mod peek;
 mod platform;
@@ -70,56 +73,42 @@ mod transaction;
 mod user;
 mod version;
 
-#[cfg(target_os = "linux")]
-mod bench;
-#[cfg(target_os = "linux")]
-mod bench_baseline;
-#[cfg(target_os = "linux")]
-mod bench_compare;
-#[cfg(target_os = "linux")]
-mod bench_trigger;
-#[cfg(target_os = "linux")]
-pub mod coordinator;
-#[cfg(target_os = "linux")]
-mod crash_test;
-#[cfg(target_os = "linux")]
-mod crash_test_plan;
-#[cfg(target_os = "linux")]
-mod demo;
-mod machine_reports;
-#[cfg(target_os = "linux")]
-mod man_pages;
-#[cfg(target_os = "linux")]
-mod member_recover;
-mod orphans;
-#[cfg(target_os = "linux")]
-mod outbound_proxy;
-mod outbox;
-#[cfg(target_os = "linux")]
-mod restore;
-#[cfg(target_os = "linux")]
-mod serve;
-#[cfg(target_os = "linux")]
-mod server_place;
-#[cfg(target_os = "linux")]
-mod trigger;
+cfg_select! {
+    target_os = "linux" => {
+        mod bench;
+        mod bench_baseline;
+        mod bench_compare;
+        mod bench_trigger;
+        pub mod coordinator;
+        mod crash_test;
+        mod crash_test_plan;
+        mod demo;
+        mod man_pages;
+        mod member_recover;
+        mod outbound_proxy;
+        mod restore;
+        mod serve;
+        mod server_place;
+        mod trigger;
 
-#[cfg(not(target_os = "linux"))]
-mod needs_linux;
+        use server_place::ServerPlace;
+    }
+    _ => {
+        mod needs_linux;
+
+        use needs_linux::*;
+    }
+}
 
 use std::io::Write;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
-#[cfg(not(target_os = "linux"))]
-use needs_linux::*;
 
 pub use error::CommandError;
 pub use handfast_protocol::{DurationError, parse_duration};
 pub use options::Options;
 pub use output::OutputFormat;
-#[cfg(target_os = "linux")]
-use server_place::ServerPlace;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -148,7 +137,8 @@ enum Command {
     /// Run a queue manager
     Serve(serve::Args),
     /// Manage queues and their permissions
-    Queue(queue::Args),
+    #[command(subcommand)]
+    Queue(queue::Action),
     /// Send messages to a queue
     Send(send::Args),
     /// Send a request and print its reply
@@ -168,37 +158,50 @@ enum Command {
     /// End a subscription, or remove one of its filters
     Unsubscribe(subscriptions::UnsubscribeArgs),
     /// Manage the databases and services that participate in transactions
-    Resource(resource::Args),
+    #[command(subcommand)]
+    Resource(resource::Action),
     /// Manage the remote queue managers that this server forwards messages to
-    Remote(remote::Args),
+    #[command(subcommand)]
+    Remote(remote::Action),
     /// Create, join or leave a directory, in which servers find each other and their public queues
-    Directory(directory::Args),
+    #[command(subcommand)]
+    Directory(directory::Action),
     /// Manage the machines of the directory
-    Machine(machine::Args),
+    #[command(subcommand)]
+    Machine(machine::Action),
     /// Manage the sites of the directory, their links and their gates
-    Site(site::Args),
+    #[command(subcommand)]
+    Site(site::Action),
     /// Print the way that messages take to a machine of the directory
     Route(route::Args),
     /// Manage the members of a cluster
-    Member(member::Args),
+    #[command(subcommand)]
+    Member(member::Action),
     /// Manage users, groups, keys and permissions
-    User(user::Args),
+    #[command(subcommand)]
+    User(user::Action),
     /// Manage the OpenID Connect providers whose tokens the server accepts
-    Issuer(issuer::Args),
+    #[command(subcommand)]
+    Issuer(issuer::Action),
     /// Create key pairs for signing and encrypting messages
-    Keypair(keypair::Args),
+    #[command(subcommand)]
+    Keypair(keypair::Action),
     /// Print the audit log: who has changed what, and whose requests were refused
     Audit(audit::Args),
     /// Export queues, users, permissions and other definitions as a file, or apply such a file
-    Definitions(definitions::Args),
+    #[command(subcommand)]
+    Definitions(definitions::Action),
     /// Process a queue's messages, or connect it to another system, as a trigger file specifies
     Trigger(trigger::Args),
     /// Inspect transactions and resolve in-doubt transactions
-    Transaction(transaction::Args),
+    #[command(subcommand)]
+    Transaction(transaction::Action),
     /// Inspect, return and discard dead letters
-    DeadLetter(dead_letter::Args),
+    #[command(subcommand)]
+    DeadLetter(dead_letter::Action),
     /// List and close the connections of clients
-    Connection(connection::Args),
+    #[command(subcommand)]
+    Connection(connection::Action),
     /// Show whether all is well, and the server's usage of memory and disk
     Status(status::Args),
     /// Check that a server is ready for clients, or that it runs
@@ -210,7 +213,8 @@ enum Command {
     /// Unpack the archive of a backup into an empty data directory
     Restore(restore::Args),
     /// Confirm a jump of the server's clock, or repair a log whose time is ahead
-    Clock(clock::Args),
+    #[command(subcommand)]
+    Clock(clock::Action),
     /// Measure a running server's throughput and latency
     Bench(bench::Args),
     /// Generate a shell completion script
@@ -229,7 +233,7 @@ impl Command {
     fn run(self, options: &Options) -> Result<Ended, CommandError> {
         match self {
             Command::Serve(args) => args.run(options),
-            Command::Queue(args) => options.block_on(args.run(options)),
+            Command::Queue(action) => options.block_on(action.run(options)),
             Command::Send(args) => options.block_on(args.run(options)),
             Command::Request(args) => options.block_on(args.run(options)),
             Command::Cancel(args) => options.block_on(args.run(options)),
@@ -239,26 +243,26 @@ impl Command {
             Command::Remove(args) => options.block_on(args.run(options)),
             Command::Subscribe(args) => options.block_on(args.run(options)),
             Command::Unsubscribe(args) => options.block_on(args.run(options)),
-            Command::Resource(args) => options.block_on(args.run(options)),
-            Command::Remote(args) => options.block_on(args.run(options)),
-            Command::Directory(args) => options.block_on(args.run(options)),
-            Command::Machine(args) => options.block_on(args.run(options)),
-            Command::Site(args) => options.block_on(args.run(options)),
+            Command::Resource(action) => options.block_on(action.run(options)),
+            Command::Remote(action) => options.block_on(action.run(options)),
+            Command::Directory(action) => options.block_on(action.run(options)),
+            Command::Machine(action) => options.block_on(action.run(options)),
+            Command::Site(action) => options.block_on(action.run(options)),
             Command::Route(args) => options.block_on(args.run(options)),
-            Command::Member(args) => options.block_on(args.run(options)),
-            Command::Issuer(args) => options.block_on(args.run(options)),
-            Command::User(args) => options.block_on(args.run(options)),
-            Command::Keypair(args) => args.run(options),
+            Command::Member(action) => options.block_on(action.run(options)),
+            Command::Issuer(action) => options.block_on(action.run(options)),
+            Command::User(action) => options.block_on(action.run(options)),
+            Command::Keypair(action) => action.run(options),
             Command::Audit(args) => options.block_on(args.run(options)),
-            Command::Definitions(args) => args.run(options),
+            Command::Definitions(action) => action.run(options),
             Command::Trigger(args) => args.run(options),
-            Command::Transaction(args) => options.block_on(args.run(options)),
-            Command::DeadLetter(args) => options.block_on(args.run(options)),
-            Command::Connection(args) => options.block_on(args.run(options)),
+            Command::Transaction(action) => options.block_on(action.run(options)),
+            Command::DeadLetter(action) => options.block_on(action.run(options)),
+            Command::Connection(action) => options.block_on(action.run(options)),
             Command::Status(args) => options.block_on(args.run(options)),
             Command::Health(args) => args.run(options),
             Command::Console(args) => options.block_on(args.run(options)),
-            Command::Clock(args) => options.block_on(args.run(options)),
+            Command::Clock(action) => options.block_on(action.run(options)),
             Command::Backup(args) => args.run(options),
             Command::Restore(args) => args.run(options),
             Command::Bench(args) => args.run(options),

@@ -39,7 +39,7 @@ const LIST_COLUMNS: &[&str] = &[
     "journaled",
 ];
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, clap::Subcommand)]
 #[command(after_help = "\
 Examples:
   handfast queue create orders --order strict --max-failures 10
@@ -50,13 +50,7 @@ Examples:
   handfast queue purge orders --to-dead-letter
   handfast queue move orders-old orders --from 2026-12-23T08:00Z --to 2026-12-23T09:00Z
   handfast queue form tickets --origin https://shop.example --then https://shop.example/thanks")]
-pub struct Args {
-    #[command(subcommand)]
-    action: Action,
-}
-
-#[derive(Debug, clap::Subcommand)]
-enum Action {
+pub enum Action {
     /// Create a queue
     Create {
         /// Name of the queue
@@ -207,10 +201,10 @@ enum Action {
     Rights(RightsAction),
 }
 
-impl Args {
+impl Action {
     pub async fn run(self, options: &Options) -> Result<Ended, CommandError> {
         let (handfast, output) = (options.connect().await?, options.output);
-        match self.action {
+        match self {
             Action::Create { queue, settings, if_not_exists } => {
                 create(&handfast, output, queue.as_str(), settings.0, if_not_exists).await?;
             }

@@ -13,7 +13,7 @@ use super::{CommandError, Ended, Options};
 use handfast_outbound::check_remote_address;
 use handfast_wire::wall_clock;
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, clap::Subcommand)]
 #[command(after_help = "\
 To send to the queue `shipments` on the remote `berlin`, use the name shipments@berlin. This server stores the \
 message until the remote has accepted it.
@@ -27,13 +27,7 @@ Examples:
   handfast remote test berlin --queue shipments
   handfast send shipments@berlin 'ship it'
   handfast remote show berlin")]
-pub struct Args {
-    #[command(subcommand)]
-    action: Action,
-}
-
-#[derive(Debug, clap::Subcommand)]
-enum Action {
+pub enum Action {
     /// Add a remote queue manager; it does not have to be running
     Add {
         /// Name of the remote
@@ -113,12 +107,12 @@ enum Action {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-enum ResolveFate {
+pub enum ResolveFate {
     Discard,
     DeadLetter,
 }
 
-fn remote_name(text: &str) -> Result<RemoteName, RemoteNameError> {
+pub fn remote_name(text: &str) -> Result<RemoteName, RemoteNameError> {
     RemoteName::new(text)
 }
 
@@ -126,7 +120,7 @@ pub fn url(text: &str) -> Result<String, String> {
     check_remote_address(text).map(|()| text.to_owned())
 }
 
-impl Args {
+impl Action {
     pub async fn run(self, options: &Options) -> Result<Ended, CommandError> {
         let (handfast, output) = (options.connect().await?, options.output);
         let done = |name: &RemoteName, action: &'static str| {
@@ -137,7 +131,7 @@ impl Args {
             handfast.change_remote(name.as_str(), change).await?;
             done(name, action).map_err(CommandError::from)
         };
-        match self.action {
+        match self {
             Action::Add { name, url, user } => {
                 let settings = RemoteOptions::new().url(url.unwrap_or_default());
                 let settings = settings.user(user.as_ref().map_or("", UserName::as_str));

@@ -19,7 +19,7 @@ use super::outbox::{self, OutboxArgs, Product};
 use super::output::{print_done, print_list, print_note, print_report};
 use super::{CommandError, Ended, Options, replay, terminal};
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, clap::Subcommand)]
 #[command(after_help = "\
 Do not put a password in the URL. The server and its clients read it from HANDFAST_PASSWORD_<NAME> or PGPASSWORD \
 (only for a database on the same host), or from ~/.pgpass. A database on another host needs a certificate that is \
@@ -32,13 +32,7 @@ Examples:
   handfast resource add ledger --database odbc://app@shop
   handfast resource add stock --participant http://127.0.0.1:8000
   handfast resource test ledger")]
-pub struct Args {
-    #[command(subcommand)]
-    action: Action,
-}
-
-#[derive(Debug, clap::Subcommand)]
-enum Action {
+pub enum Action {
     /// Register a database or service, and create Handfast's tables in a database
     ///
     /// Run it again to give a resource a new address, also while transactions wait for that resource. To replace it by
@@ -187,9 +181,9 @@ fn resource_name(text: &str) -> Result<ResourceName, ResourceNameError> {
     ResourceName::new(text)
 }
 
-impl Args {
+impl Action {
     pub async fn run(self, options: &Options) -> Result<Ended, CommandError> {
-        if let Action::Sql { name, outbox, product, dialect, dialect_file, schema } = &self.action {
+        if let Action::Sql { name, outbox, product, dialect, dialect_file, schema } = &self {
             let statements = match outbox {
                 true => vec![outbox::create_sql(options, name.as_ref(), *product).await?],
                 false => setup_sql(schema.as_ref(), dialect.as_deref(), dialect_file.as_deref())?,
@@ -201,7 +195,7 @@ impl Args {
             let changed = ResourceChanged { resource: name.as_str(), action };
             print_done(output, &changed, &format!("resource {name} {action}"))
         };
-        match self.action {
+        match self {
             Action::Add { name, database, service, participant, two_phase, schema, odbc, outbox } => {
                 let (kind, address, is_file) = match database.named()? {
                     Some(named) => (database::kind(&named, two_phase)?, named.address, named.database.is_file()),

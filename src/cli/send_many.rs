@@ -68,7 +68,6 @@ pub struct ImportFailed {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum ImportCause {
     #[error(transparent)]
     Input(#[from] ImportError),

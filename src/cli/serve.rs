@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use handfast_alerts::limits::REPORT_INTERVAL_SECONDS;
 use handfast_protocol::limits::BODY_BYTES_MAX;
-use handfast_protocol::{RemoteName, RemoteNameError, UserName};
+use handfast_protocol::{RemoteName, UserName};
 use handfast_protocol::{duration_text, parse_byte_count, parse_duration};
 use handfast_replica::ELECTION_TIMEOUTS;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -17,6 +17,7 @@ use tracing::Level;
 
 use super::log::{self, LogFormat};
 use super::outbound_proxy::ProxyArgs;
+use super::remote::remote_name;
 use super::stop_signal::stop_signal;
 use super::{CommandError, Ended, Options, environment, finish};
 use crate::server::{
@@ -75,10 +76,6 @@ pub struct Args {
     for_tests: bool,
     #[command(flatten)]
     common: Common,
-}
-
-fn remote_name(text: &str) -> Result<RemoteName, RemoteNameError> {
-    RemoteName::new(text)
 }
 
 /// The options shared with `handfast-coordinator serve`.

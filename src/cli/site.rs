@@ -12,7 +12,7 @@ use super::machine::machine_name;
 use super::output::print_list;
 use super::{CommandError, Ended, Options, OutputFormat};
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, clap::Subcommand)]
 #[command(after_help = "\
 A site is a set of machines with a fast network between them. Between sites, messages take the links with the lowest \
 sum of costs. Only the founder of the directory changes sites.
@@ -22,13 +22,7 @@ Examples:
   handfast site link plant berlin --cost 3
   handfast site gate berlin hub-b
   handfast site list")]
-pub struct Args {
-    #[command(subcommand)]
-    action: Action,
-}
-
-#[derive(Debug, clap::Subcommand)]
-enum Action {
+pub enum Action {
     /// Create a site
     Create {
         /// Name of the site
@@ -61,10 +55,10 @@ enum Action {
     },
 }
 
-impl Args {
+impl Action {
     pub async fn run(self, options: &Options) -> Result<Ended, CommandError> {
         let handfast = options.connect().await?;
-        let (sentence, wanted) = match self.action {
+        let (sentence, wanted) = match self {
             Action::List => return list(&handfast, options.output).await,
             Action::Create { site } => (format!("site {site} created"), DirectoryChange::CreateSite(site)),
             Action::Link { site: from, other: to, cost } => {

@@ -9,19 +9,13 @@ use handfast_protocol::Outcome;
 use super::output::{print_done, print_list, print_one};
 use super::{CommandError, Ended, Options};
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, clap::Subcommand)]
 #[command(after_help = "\
 Examples:
   handfast transaction list --in-doubt
   handfast transaction show GTRID
   handfast transaction resolve GTRID commit")]
-pub struct Args {
-    #[command(subcommand)]
-    action: Action,
-}
-
-#[derive(Debug, clap::Subcommand)]
-enum Action {
+pub enum Action {
     /// List unfinished transactions
     List {
         /// Only list transactions that are waiting for a resource or an operator, without healthy commits
@@ -56,7 +50,7 @@ enum Action {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-enum Decision {
+pub enum Decision {
     Commit,
     Rollback,
     Forget,
@@ -85,10 +79,10 @@ fn sentence(resolved: &TransactionResolved, untold: &[BranchView]) -> String {
     )
 }
 
-impl Args {
+impl Action {
     pub async fn run(self, options: &Options) -> Result<Ended, CommandError> {
         let (handfast, output) = (options.connect().await?, options.output);
-        match self.action {
+        match self {
             Action::List { in_doubt } => {
                 let mut views = all(&handfast, in_doubt).await?;
                 views.extend(all_foreign(&handfast, in_doubt).await?);

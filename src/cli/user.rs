@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use handfast_admin::prelude::*;
 use handfast_admin::{MadeKey, NewKey, UserView};
-use handfast_client::{Handfast, Rights};
+use handfast_client::Rights;
 use handfast_json::{KeyRecord, UserChanged, UserRecord};
 use handfast_tls::canonical_subject;
 
@@ -14,7 +14,7 @@ use super::output::{print_done, print_list, print_note, print_one, print_pairs};
 use super::subscriptions::warn_of_suspended;
 use super::{CommandError, Ended, Options, OutputFormat, issuer, parse_duration, rights, signing_keys};
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, clap::Subcommand)]
 #[command(after_help = "\
 Once a server has a user, clients must authenticate. On the server's host, root and the OS user that runs the server \
 need no key.
@@ -24,13 +24,7 @@ Examples:
   handfast user add ann --administrator --expires 2160h
   handfast queue grant orders shop WriteMessage
   handfast user list")]
-pub struct Args {
-    #[command(subcommand)]
-    action: Action,
-}
-
-#[derive(Debug, clap::Subcommand)]
-enum Action {
+pub enum Action {
     /// Create a user and print its key; the key is shown only once
     Add {
         /// Name of the user
@@ -122,7 +116,7 @@ enum Action {
 }
 
 #[derive(Debug, clap::Args)]
-struct KeyArgs {
+pub struct KeyArgs {
     /// Duration after which the key expires
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     expires: Option<Duration>,
@@ -137,10 +131,11 @@ impl From<KeyArgs> for NewKey {
     }
 }
 
-impl Args {
+impl Action {
     pub async fn run(self, options: &Options) -> Result<Ended, CommandError> {
         let (handfast, output) = (options.connect().await?, options.output);
-        match self.action {
+        let done = |user: &str, action, sentence: String| print_done(output, &UserChanged { user, action }, &sentence);
+        match self {
             Action::Add { name, administrator, groups, key } => {
                 let administrators = administrator.then_some("administrators");
                 let groups: Vec<&str> = groups.iter().map(String::as_str).chain(administrators).collect();
@@ -165,64 +160,43 @@ impl Args {
             Action::Rights => rights::show(&handfast, output, None).await?,
             Action::Accounts(action) => action.run(&handfast, output).await?,
             Action::Signing(action) => action.run(&handfast, output).await?,
-            action => change(&handfast, output, action).await?,
+            Action::AddGroup { name } => {
+                handfast.add_group(&name).await?;
+                done(&name, "added", format!("group {name} added"))?;
+            }
+            Action::Remove { name, heir } => {
+                handfast.remove_user(&name, heir.as_deref()).await?;
+                warn_of_suspended(&handfast).await;
+                done(&name, "removed", format!("{name} removed"))?;
+            }
+            Action::DropKey { name, key } => {
+                handfast.remove_key(&name, &key).await?;
+                done(&name, "key dropped", format!("key {key} of {name} revoked"))?;
+            }
+            Action::Join { name, group } => {
+                handfast.join_group(&name, &group).await?;
+                done(&name, "joined", format!("{name} added to group {group}"))?;
+            }
+            Action::Leave { name, group } => {
+                handfast.leave_group(&name, &group).await?;
+                warn_of_suspended(&handfast).await;
+                done(&name, "left", format!("{name} removed from group {group}"))?;
+            }
+            Action::Certificate { name, subject, remove } => {
+                // A subject that was stored in another form is removed in that form.
+                let is_stored = |users: Vec<UserView>| users.iter().any(|user| user.certificates.contains(&subject));
+                let is_verbatim = remove && handfast.users().await.is_ok_and(is_stored);
+                let subject = if is_verbatim { subject } else { canonical_subject(&subject)? };
+                handfast.bind_certificate(&subject, (!remove).then_some(name.as_str())).await?;
+                let sentence = match remove {
+                    true => format!("certificate {subject} is no longer mapped to a user"),
+                    false => format!("certificate {subject} mapped to user {name}"),
+                };
+                done(&name, "certificate changed", sentence)?;
+            }
         }
         Ok(Ended::Done)
     }
-}
-
-/// Applies a change that returns no data.
-async fn change(handfast: &Handfast, output: OutputFormat, action: Action) -> Result<(), CommandError> {
-    let (name, action, sentence) = match action {
-        Action::AddGroup { name } => {
-            handfast.add_group(&name).await?;
-            let sentence = format!("group {name} added");
-            (name, "added", sentence)
-        }
-        Action::Remove { name, heir } => {
-            handfast.remove_user(&name, heir.as_deref()).await?;
-            warn_of_suspended(handfast).await;
-            let sentence = format!("{name} removed");
-            (name, "removed", sentence)
-        }
-        Action::DropKey { name, key } => {
-            handfast.remove_key(&name, &key).await?;
-            let sentence = format!("key {key} of {name} revoked");
-            (name, "key dropped", sentence)
-        }
-        Action::Join { name, group } => {
-            handfast.join_group(&name, &group).await?;
-            let sentence = format!("{name} added to group {group}");
-            (name, "joined", sentence)
-        }
-        Action::Leave { name, group } => {
-            handfast.leave_group(&name, &group).await?;
-            warn_of_suspended(handfast).await;
-            let sentence = format!("{name} removed from group {group}");
-            (name, "left", sentence)
-        }
-        Action::Certificate { name, subject, remove } => {
-            // A subject that was stored in another form is removed in that form.
-            let is_stored = |users: Vec<UserView>| users.iter().any(|user| user.certificates.contains(&subject));
-            let is_verbatim = remove && handfast.users().await.is_ok_and(is_stored);
-            let subject = if is_verbatim { subject } else { canonical_subject(&subject)? };
-            handfast.bind_certificate(&subject, (!remove).then_some(name.as_str())).await?;
-            let sentence = match remove {
-                true => format!("certificate {subject} is no longer mapped to a user"),
-                false => format!("certificate {subject} mapped to user {name}"),
-            };
-            (name, "certificate changed", sentence)
-        }
-        Action::Add { .. }
-        | Action::Key { .. }
-        | Action::List
-        | Action::Signing(_)
-        | Action::Accounts(_)
-        | Action::Grant { .. }
-        | Action::Revoke { .. }
-        | Action::Rights => return Ok(()),
-    };
-    Ok(print_done(output, &UserChanged { user: &name, action }, &sentence)?)
 }
 
 /// Prints the server URL and the key as shell `export` lines, because a client needs both.

@@ -57,7 +57,7 @@ use super::middleware::MiddlewareState;
 use super::public_endpoint::PublicEndpoint;
 use super::routes::pages;
 use super::serve::{ServeError, ServeOptions};
-use super::tasks::{effects, spawn_effects, spawn_watches};
+use super::tasks::{effects, may_end, spawn_effects, spawn_watches};
 
 /// What a server keeps from one runtime to the next.
 pub(super) struct Site {
@@ -132,10 +132,7 @@ impl Runtime {
 
         let (stopping, stop) = watch::channel(false);
         let forming = Arc::clone(&stats.cluster);
-        tasks.spawn(async move {
-            forming.explain_forming().await;
-            std::future::pending().await
-        });
+        tasks.spawn(may_end(async move { forming.explain_forming().await }));
         let members = (Arc::clone(&stats.cluster), port);
         let state = MiddlewareState { names, authenticator, core: core.clone(), cluster: Arc::clone(&stats.cluster) };
         let identity =
@@ -148,22 +145,10 @@ impl Runtime {
         let listening = Box::pin(listen(listeners, pages, tls.map(|tls| tls.handshakes), members, machines, stop));
         let mut runtime =
             Runtime { sessions: Arc::new(sessions), core, thread, core_ended, tasks, stopping, raft_thread };
-        let draining = drain_outboxes(Arc::clone(&runtime.sessions));
-        runtime.tasks.spawn(async move {
-            draining.await;
-            std::future::pending().await
-        });
-        let reporting = report_losses(Arc::clone(&runtime.sessions.resources));
-        runtime.tasks.spawn(async move {
-            reporting.await;
-            std::future::pending().await
-        });
+        runtime.tasks.spawn(may_end(drain_outboxes(Arc::clone(&runtime.sessions))));
+        runtime.tasks.spawn(may_end(report_losses(Arc::clone(&runtime.sessions.resources))));
         if settings.reporting.is_some() {
-            let collecting = reports::collect(Arc::clone(&runtime.sessions));
-            runtime.tasks.spawn(async move {
-                collecting.await;
-                std::future::pending().await
-            });
+            runtime.tasks.spawn(may_end(reports::collect(Arc::clone(&runtime.sessions))));
         }
         if runtime.raft_thread.is_none() {
             runtime.await_epoch().await?;
@@ -243,10 +228,7 @@ impl Runtime {
         let (core, cluster) = (self.core.clone(), Arc::clone(&self.stats().cluster));
         let (is_single, sessions) = (!cluster.is_member() && !cluster.is_forming(), Arc::downgrade(&self.sessions));
         let (tried, has_tried) = oneshot::channel();
-        self.tasks.spawn(async move {
-            definitions.ensure(&core, &cluster, sessions, tried).await;
-            std::future::pending().await
-        });
+        self.tasks.spawn(may_end(async move { definitions.ensure(&core, &cluster, sessions, tried).await }));
         if is_single {
             tokio::time::timeout(DEFINITIONS_AWAITED_FOR, has_tried).await.ok();
         }

@@ -113,3 +113,9 @@ async fn ended(name: &'static str, task: impl Future) -> ServeError {
     task.await;
     ServeError::Ended(name)
 }
+
+/// Runs a task whose end is no error.
+pub(super) async fn may_end(task: impl Future<Output = ()>) -> ServeError {
+    task.await;
+    std::future::pending().await
+}
