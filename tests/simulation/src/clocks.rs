@@ -4,11 +4,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bytes::Bytes;
 use handfast_protocol::{ConnectionId, Properties, QueueName, SettingsInForce, Timestamp};
-use handfast_queue::leader::{self, Deliver, NewBody, NewMessage};
+use handfast_queue::leader::{self, Deliver, NewMessage};
 use handfast_state_machine::limits::CLOCK_JUMP_HELD_FOR;
 use handfast_state_machine::{ClockReference, ClockStatus, Event, Reading, Request, Timekeeper};
+use handfast_test_requests::new_message;
 use handfast_wal::disk::SplitMix64;
 
 use crate::delivery::Violation;
@@ -110,9 +110,7 @@ impl Clocks {
     fn succeeds(&mut self, request: Request) -> bool {
         let now = self.now();
         self.server.node.set_time_ahead(self.status().ahead);
-        let request = self.server.send_request(now, ConnectionId(1), request);
-        while self.server.commit(now) {}
-        self.server.answer(request).is_some_and(|answer| answer.is_ok())
+        self.server.call(now, ConnectionId(1), request).is_some_and(|answer| answer.is_ok())
     }
 
     fn step(&mut self) -> Result<(), String> {
@@ -170,15 +168,9 @@ impl Clocks {
         let deliver = self.one_of(&[None, Some(Deliver::After(delay)), Some(Deliver::At(ends))]);
         let (label, time_to_be_received) = (self.timers.len().to_string(), deliver.is_none().then_some(delay));
         let message = NewMessage {
-            queue: queue(),
             properties: Properties { label, time_to_be_received, ..Properties::default() },
-            body: NewBody::Inline(Bytes::new()),
             deliver,
-            order_key: None,
-            options: None,
-            may_reply: false,
-            signature: Default::default(),
-            reserved_id: None,
+            ..new_message(queue(), "")
         };
         if self.succeeds(Request::Queue(leader::Request::Send { xid: None, producer: None, messages: vec![message] })) {
             self.timers.push(Timer { ends, expires: deliver.is_none(), may_be_late: false });

@@ -10,11 +10,13 @@ use handfast_protocol::{ConnectionId, Filter, Priority, Properties, QueueName, S
 use handfast_queue::leader::{self, Batch, NewBody, NewMessage, SubscriptionChange, SubscriptionRequest};
 use handfast_queue::{Blame, SettingsInForce};
 use handfast_state_machine::{Request, Response};
+use handfast_test_requests::begin_receive_request;
 use handfast_wal::disk::SplitMix64;
 
 use crate::delivery::Violation;
 use crate::features::message;
-use crate::outages::{Order, World, orders, require};
+use crate::names::orders;
+use crate::outages::{Order, World, require};
 
 const MESSAGES: u8 = 24;
 const KEYS: u8 = 3;
@@ -122,7 +124,7 @@ pub fn two_consumers(seed: u64) -> Result<(), Violation> {
     let first = world.receive().expect("the queue has messages");
     world.finish(first, refused(), false);
     let (timeout, wait) = (Duration::from_secs(60), Duration::from_secs(600));
-    let waiting = Request::BeginReceive { timeout, queue: orders(), wait, passes_failed: false, hold: false };
+    let waiting = begin_receive_request(timeout, orders(), wait);
     world.server.send_request(world.now, ConnectionId(3), waiting);
     while let Some(received) = world.receive() {
         world.finish(received, if received.1 % 2 == 0 { refused() } else { None }, seed % 2 == 1);

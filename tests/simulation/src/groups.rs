@@ -12,6 +12,7 @@ use handfast_state_machine::{Event, Request, Response, local_branch};
 use handfast_wal::disk::SplitMix64;
 
 use crate::delivery::Violation;
+use crate::delivery::ends::queue;
 use crate::features::message;
 use crate::member::Member;
 use crate::outages::require;
@@ -32,10 +33,6 @@ struct World {
     shipped: Vec<(MessageId, String)>,
 }
 
-fn queue(name: &str) -> QueueName {
-    QueueName::new(name).expect("it is a name")
-}
-
 fn labelled(to: &str, label: &str) -> NewMessage {
     let properties = Properties { label: label.to_owned(), ..Properties::default() };
     NewMessage { properties, ..message(queue(to)) }
@@ -44,9 +41,7 @@ fn labelled(to: &str, label: &str) -> NewMessage {
 impl World {
     /// Returns `None` for a refusal.
     fn call(&mut self, request: Request) -> Option<Response> {
-        let request = self.server.send_request(self.now, self.connection, request);
-        while self.server.commit(self.now) {}
-        self.server.answer(request).expect("no request waits").ok()
+        self.server.call(self.now, self.connection, request).expect("no request waits").ok()
     }
 
     fn send(&mut self, within: Option<GlobalId>, messages: Vec<NewMessage>) -> Option<Vec<MessageId>> {

@@ -175,6 +175,25 @@ impl Member {
         request
     }
 
+    /// Makes a request, and commits every entry. Returns `None` if the request still waits.
+    pub fn call(
+        &mut self,
+        now: Timestamp,
+        connection: ConnectionId,
+        req: Request,
+    ) -> Option<Result<Response, Refusal>> {
+        let request = self.send_request(now, connection, req);
+        while self.commit(now) {}
+        self.answer(request)
+    }
+
+    /// Whether the server accepts this user's request once it has committed every entry.
+    pub fn accepts(&mut self, user: UserId, now: Timestamp, req: Request) -> bool {
+        let request = self.ask_as(user, now, ConnectionId(2), req);
+        while self.commit(now) {}
+        matches!(self.answer(request), Some(Ok(_)))
+    }
+
     pub fn ask_with_token(&mut self, user: UserId, claim: GroupsClaim, now: Timestamp, req: Request) -> RequestId {
         let caller = Caller { request: RequestId(self.next_request), connection: ConnectionId(1), user };
         self.next_request += 1;

@@ -8,18 +8,17 @@ use std::time::Duration;
 
 use handfast_coordinator::{self as coordinator, CallFailed, Report, Resource, ResourceRequest, ResourceResponse};
 use handfast_protocol::limits::HOLD_GRACE;
-use handfast_protocol::{
-    ConnectionId, GlobalId, Outcome, PasswordPolicy, QueueName, ResourceKind, ResourceName, Settings, Timestamp,
-};
+use handfast_protocol::{ConnectionId, GlobalId, Outcome, ResourceKind, ResourceName, Settings, Timestamp};
 use handfast_queue::leader::limits::OUTAGE_DELAY;
 use handfast_queue::leader::{self, NewBody, NewMessage};
 use handfast_queue::{Blame, SettingsInForce};
 use handfast_state_machine::{Action, Event, Request, Response};
-use uuid::Uuid;
+use handfast_test_requests::new_resource;
 
 use crate::delivery::Violation;
 use crate::features::message;
 use crate::member::Member;
+use crate::names::orders;
 
 const CONSUMER: ConnectionId = ConnectionId(2);
 const HEALTH_CHECK_EVERY: Duration = Duration::from_secs(5);
@@ -51,20 +50,8 @@ pub(crate) struct World {
     pub committed: Vec<u8>,
 }
 
-pub(crate) fn orders() -> QueueName {
-    QueueName::new("orders").expect("it is a name")
-}
-
 fn shop() -> Resource {
-    Resource {
-        name: ResourceName::new("shop").expect("it is a name"),
-        kind: ResourceKind::PostgresMarker,
-        address: "shop".to_owned(),
-        id: Uuid::from_u128(9),
-        schema: String::new(),
-        foreign_keys: false,
-        passwords: PasswordPolicy::Bound,
-    }
+    new_resource(ResourceName::new("shop").expect("it is a name"), ResourceKind::PostgresMarker, "shop", 9)
 }
 
 pub(crate) fn require(holds: bool, property: &'static str, fact: impl FnOnce() -> String) -> Result<(), Violation> {

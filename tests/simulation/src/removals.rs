@@ -6,11 +6,13 @@ use handfast_protocol::{Filter, Priority, Properties, QueueName, Settings};
 use handfast_queue::SettingsInForce;
 use handfast_queue::leader::{self, NewBody, NewMessage, SubscriptionChange, SubscriptionRequest};
 use handfast_state_machine::{Request, Response};
+use handfast_test_requests::move_request;
 use handfast_wal::disk::SplitMix64;
 
 use crate::delivery::Violation;
 use crate::features::message;
-use crate::outages::{Order, World, orders, require};
+use crate::names::orders;
+use crate::outages::{Order, World, require};
 
 const MESSAGES: usize = 5;
 
@@ -46,16 +48,7 @@ pub fn move_to_topics(seed: u64) -> Result<(), Violation> {
     send(&mut world, &mut SplitMix64::new(seed), 0);
     let wanted = |message: &handfast_queue::StoredMessage| u64::from(message.properties.priority.get()) >= seed % 8;
     let expected = if world.server.messages("orders").iter().all(wanted) { [0, MESSAGES] } else { [MESSAGES, 0] };
-    world.call(Request::Queue(leader::Request::MoveQueue {
-        name: orders(),
-        to: first,
-        count: None,
-        since: None,
-        before: None,
-        received_by: None,
-        discard_sends: false,
-        within: None,
-    }));
+    world.call(Request::Queue(move_request(orders(), first, None)));
     for _ in 0..3 {
         world.tick(Duration::from_secs(1));
         world.settle();

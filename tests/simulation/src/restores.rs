@@ -6,17 +6,18 @@ use std::time::Duration;
 
 use handfast_coordinator::{self as coordinator, CallFailed, KnownOutcome, ResourceRequest, ResourceResponse};
 use handfast_protocol::{
-    ConnectionId, GlobalId, Incarnation, Outcome, PasswordPolicy, PrepareVote, QueueName, Resource, ResourceKind,
-    ResourceName, SettingsInForce, Timestamp, Xid,
+    ConnectionId, GlobalId, Incarnation, Outcome, PrepareVote, Resource, ResourceKind, ResourceName, SettingsInForce,
+    Timestamp, Xid,
 };
 use handfast_queue::leader;
 use handfast_state_machine::{Action, Approach, Event, Request, Response};
+use handfast_test_requests::{new_resource, receive_request};
 use handfast_wal::disk::SplitMix64;
-use uuid::Uuid;
 
 use crate::delivery::Violation;
 use crate::features::message;
 use crate::member::Member;
+use crate::names::orders;
 use crate::server::{Next, Progress, asked_of_queues, next};
 
 const NORTH: usize = 0;
@@ -76,10 +77,6 @@ fn name(index: usize) -> ResourceName {
     ResourceName::new(RESOURCES[index]).expect("it is a name")
 }
 
-fn orders() -> QueueName {
-    QueueName::new("orders").expect("it is a name")
-}
-
 fn send(xid: Option<Xid>) -> leader::Request {
     leader::Request::Send { xid, producer: None, messages: vec![message(orders())] }
 }
@@ -102,9 +99,7 @@ impl World {
 
     /// Returns `None` for a refusal, and for a response that waits for a resource.
     fn ask(&mut self, server: usize, request: Request) -> Option<Response> {
-        let request = self.servers[server].send_request(self.now, CLIENT, request);
-        while self.servers[server].commit(self.now) {}
-        self.servers[server].answer(request)?.ok()
+        self.servers[server].call(self.now, CLIENT, request)?.ok()
     }
 
     fn coordinate(&mut self, server: usize, request: coordinator::Request) -> Option<coordinator::Response> {
@@ -115,15 +110,8 @@ impl World {
     }
 
     fn register(&mut self, index: usize) {
-        let resource = Resource {
-            name: name(index),
-            kind: if index <= SOUTH { ResourceKind::Service } else { ResourceKind::Participant },
-            address: self.addresses[index].to_owned(),
-            id: Uuid::from_u128(index as u128),
-            schema: String::new(),
-            foreign_keys: false,
-            passwords: PasswordPolicy::Bound,
-        };
+        let kind = if index <= SOUTH { ResourceKind::Service } else { ResourceKind::Participant };
+        let resource = new_resource(name(index), kind, self.addresses[index], index as u128);
         self.coordinate(COORDINATOR, coordinator::Request::AddResource { resource });
     }
 
@@ -137,12 +125,7 @@ impl World {
         for server in [NORTH, SOUTH] {
             let xid = id.branch(name(server).bqual());
             let work = match server {
-                NORTH => leader::Request::Receive {
-                    xid: Some(xid.clone()),
-                    queue: orders(),
-                    wait: Duration::ZERO,
-                    passes_failed: false,
-                },
+                NORTH => receive_request(Some(xid.clone()), orders(), Duration::ZERO),
                 _ => send(Some(xid.clone())),
             };
             for request in [leader::Request::Start { xid: xid.clone(), timeout }, work, leader::Request::End { xid }] {

@@ -11,11 +11,13 @@ use handfast_protocol::{ConnectionId, GlobalId, Priority, Properties, QueueName,
 use handfast_queue::leader::{self, Batch, NewMessage};
 use handfast_queue::{Blame, MessageKey, SettingsInForce};
 use handfast_state_machine::{Event, Request, Response};
+use handfast_test_requests::move_request;
 use handfast_wal::disk::SplitMix64;
 
 use crate::delivery::Violation;
 use crate::features::message;
 use crate::member::Member;
+use crate::names::orders;
 use crate::outages::require;
 
 const STEPS: usize = 120;
@@ -32,10 +34,6 @@ struct World {
     held: BTreeMap<GlobalId, Vec<MessageKey>>,
     /// The messages that a rollback has returned.
     returned: BTreeSet<MessageKey>,
-}
-
-fn orders() -> QueueName {
-    QueueName::new("orders").expect("it is a name")
 }
 
 impl World {
@@ -136,17 +134,7 @@ impl World {
             }
             37 => {
                 let (name, to) = (orders(), QueueName::new("other").expect("it is a name"));
-                let (count, since, before) = (Some(count as u64), None, None);
-                self.call(Request::Queue(leader::Request::MoveQueue {
-                    name,
-                    to,
-                    count,
-                    since,
-                    before,
-                    received_by: None,
-                    discard_sends: false,
-                    within: None,
-                }));
+                self.call(Request::Queue(move_request(name, to, Some(count as u64))));
             }
             _ if count == 1 => {
                 let kept = self.below(20);

@@ -3,16 +3,16 @@
 use std::time::Duration;
 
 use handfast_coordinator::{CallFailed, ResourceRequest, ResourceResponse};
-use handfast_protocol::{DeadLetterReason, GlobalId, Message, ResourceKind, ResourceName, Rights, Settings, Timestamp};
+use handfast_protocol::{DeadLetterReason, GlobalId, Message, ResourceKind, ResourceName, Rights, Settings};
 use handfast_queue::{Blame, leader};
 use handfast_state_machine::{Event, Request, Response, local_branch};
+use handfast_test_requests::begin_receive_request;
 
 use crate::rights::{add, grant};
 use crate::world::{World, message, queue, resource};
 
 fn with_order() -> World {
-    let mut world = World::new();
-    world.create("orders");
+    let mut world = World::with_queues(&["orders"]);
     let changes = Settings::new().set("max-abandoned", "3").unwrap().set("retry", "5s").unwrap();
     world.queues(leader::Request::SetQueue { name: queue("orders"), changes }).unwrap();
     world.send(None, "orders", "bad");
@@ -29,19 +29,8 @@ fn give_up(world: &mut World, id: GlobalId, error: &str) {
     world.get(Request::Rollback { id, blame: Some(Blame::Unknown { error: error.to_owned() }) }).unwrap();
 }
 
-fn pass(world: &mut World, seconds: u64) {
-    world.now = Timestamp(world.now.0 + seconds * 1000);
-    world.step(Event::Tick);
-    world.settle();
-}
-
 fn first(world: &mut World, name: &str) -> Message {
-    let peek =
-        leader::Request::Peek { queue: queue(name), after: None, selector: None, limit: 1, body_bytes: 9, held: false };
-    match world.queues(peek) {
-        Ok(leader::Response::Peeked(mut page)) => page.remove(0).message,
-        other => panic!("{other:?}"),
-    }
+    world.peek(queue(name), 1, 9).remove(0).message
 }
 
 #[test]
@@ -63,7 +52,7 @@ fn q64_a_message_counts_from_its_second_drop() {
     for abandoned in [0, 1, 2] {
         let id = take(&mut world);
         world.get(Request::Rollback { id, blame: Some(Blame::Dropped) }).unwrap();
-        pass(&mut world, 5);
+        world.pass(Duration::from_secs(5));
         assert_eq!(first(&mut world, "orders").abandoned, abandoned);
     }
 }
@@ -72,13 +61,13 @@ fn q64_a_message_counts_from_its_second_drop() {
 fn p103_the_first_count_has_no_delay_and_the_last_one_dead_letters() {
     let mut world = with_order();
     take(&mut world);
-    pass(&mut world, 60);
+    world.pass(Duration::from_secs(60));
     let id = take(&mut world);
     give_up(&mut world, id, "KeyError");
     world.send(None, "orders", "good");
-    pass(&mut world, 4);
+    world.pass(Duration::from_secs(4));
     assert_eq!(world.receive(None, "orders"), None);
-    pass(&mut world, 1);
+    world.pass(Duration::from_secs(1));
     world = world.crash(0);
     let id = take(&mut world);
     give_up(&mut world, id, "ValueError");
@@ -96,7 +85,7 @@ fn p103_a_database_that_is_down_explains_a_timeout() {
     let stock = resource("stock", ResourceKind::PostgresTwoPhase);
     let stock = handfast_coordinator::Resource { id: uuid::Uuid::from_u128(98), ..stock };
     world.add(stock);
-    pass(&mut world, 2);
+    world.pass(Duration::from_secs(2));
     let down = CallFailed::Unreachable { resource: ResourceName::new("stock").unwrap(), cause: "refused".to_owned() };
     let (call, ..) = world.calls.iter().find(|(_, name, _)| name.as_str() == "stock").unwrap().clone();
     world.step(Event::Called { call, result: Err(down) });
@@ -104,7 +93,7 @@ fn p103_a_database_that_is_down_explains_a_timeout() {
     let id = take(&mut world);
     give_up(&mut world, id, "");
     take(&mut world);
-    pass(&mut world, 60);
+    world.pass(Duration::from_secs(60));
     assert_eq!(first(&mut world, "orders").abandoned, 0);
 
     let id = take(&mut world);
@@ -112,31 +101,21 @@ fn p103_a_database_that_is_down_explains_a_timeout() {
     give_up(&mut world, id, "");
     assert_eq!(first(&mut world, "orders").abandoned, 1, "the database that it has joined is up");
 
-    pass(&mut world, 3600);
+    world.pass(Duration::from_secs(3600));
     take(&mut world);
-    pass(&mut world, 60);
+    world.pass(Duration::from_secs(60));
     assert_eq!(first(&mut world, "orders").abandoned, 2, "an old outage explains nothing");
 }
 
 fn marks(world: &mut World) -> (u32, bool) {
-    let peek = leader::Request::Peek {
-        queue: queue("orders"),
-        after: None,
-        selector: None,
-        limit: 1,
-        body_bytes: 9,
-        held: true,
-    };
-    match world.queues(peek) {
-        Ok(leader::Response::Peeked(page)) => (page[0].deliveries, page[0].maybe_redelivered),
-        other => panic!("{other:?}"),
-    }
+    let first = world.first_held("orders");
+    (first.deliveries, first.maybe_redelivered)
 }
 
 #[test]
 fn p130_every_return_counts_until_the_epoch_ends() {
     let mut world = World::new();
-    pass(&mut world, 1);
+    world.pass(Duration::from_secs(1));
     world.create("orders");
     let changes = Settings::new().set("retry", "2m").unwrap();
     world.queues(leader::Request::SetQueue { name: queue("orders"), changes }).unwrap();
@@ -147,7 +126,7 @@ fn p130_every_return_counts_until_the_epoch_ends() {
         world.get(Request::Rollback { id, blame }).unwrap();
     }
     assert_eq!((world.receive(None, "orders"), world.count("orders")), (None, 1));
-    pass(&mut world, 120);
+    world.pass(Duration::from_secs(120));
     let id = take(&mut world);
     world.get(Request::Rollback { id, blame: None }).unwrap();
     assert_eq!(marks(&mut world), (3, false));
@@ -184,11 +163,11 @@ fn p227_a_missing_queue_or_resource_makes_messages_wait() {
     grant(&mut world, Some("orders"), "worker", Rights::RECEIVE_MESSAGE, Rights::NONE);
     let mut attempt = |refused: &dyn Fn(GlobalId) -> Request, blame: Blame| {
         let (timeout, queue, wait) = (Duration::from_secs(60), queue("orders"), Duration::ZERO);
-        let begin = Request::BeginReceive { timeout, queue, wait, passes_failed: false, hold: false };
+        let begin = begin_receive_request(timeout, queue, wait);
         let Ok(Response::Begun { id, .. }) = world.get_as(user, begin) else { panic!("no message") };
         world.get_as(user, refused(id)).unwrap_err();
         let response = world.get_as(user, Request::Rollback { id, blame: Some(blame) }).unwrap();
-        pass(&mut world, 10);
+        world.pass(Duration::from_secs(10));
         let Message { attempts, abandoned, .. } = first(&mut world, "orders");
         (matches!(response, Response::Delayed(_)), attempts, abandoned)
     };

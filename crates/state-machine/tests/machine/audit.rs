@@ -12,6 +12,7 @@ use handfast_protocol::{
 use handfast_queue::leader::{self, RequestRefused, SubscriptionChange, SubscriptionRequest};
 use handfast_state_machine::limits::REFUSALS_COUNTED_MAX;
 use handfast_state_machine::{AuditRequest, Event, Refusal, RemoteRequest, Request, Response, Sizes};
+use handfast_test_requests::receive_request;
 
 use crate::marker::{delegated, is_fence};
 use crate::rights::{add, grant};
@@ -45,16 +46,9 @@ fn send(name: &str) -> Request {
     Request::Queue(leader::Request::Send { xid: None, producer: None, messages: vec![message(name, "secret")] })
 }
 
-fn pass(world: &mut World, millis: u64) {
-    world.now.0 += millis;
-    world.step(Event::Tick);
-    world.settle();
-}
-
 /// A queue that records refusals, and a user without permissions.
 fn watched() -> (World, UserId) {
-    let mut world = World::new();
-    world.create("payroll");
+    let mut world = World::with_queues(&["payroll"]);
     world.get(set("payroll", Settings::new().audit(Audit::Refused))).unwrap();
     let eve = add(&mut world, "eve");
     (world, eve)
@@ -145,21 +139,12 @@ fn each_change_has_its_record_with_old_and_new_values() {
 
 #[test]
 fn dead_letters_are_recorded_under_their_source_queue() {
-    let mut world = World::new();
-    world.create("orders");
+    let mut world = World::with_queues(&["orders"]);
     for _ in 0..2 {
         world.send(None, "orders", "secret");
     }
     world.queues(leader::Request::Purge { name: queue("orders"), to_dead_letter: true, within: None }).unwrap();
-    let peek = leader::Request::Peek {
-        queue: QueueName::dead_letter(),
-        after: None,
-        selector: None,
-        limit: 1,
-        body_bytes: 0,
-        held: false,
-    };
-    let Ok(leader::Response::Peeked(page)) = world.queues(peek) else { panic!() };
+    let page = world.peek(QueueName::dead_letter(), 1, 0);
     let Ok(leader::Response::Groups { groups, .. }) = world.queues(leader::Request::ListGroups) else { panic!() };
     let (id, group) = (page[0].message.id, groups[0].0);
     world.queues(leader::Request::ReturnDeadLetters { ids: vec![id], to: None }).unwrap();
@@ -251,17 +236,16 @@ fn s21_a_refusal_is_recorded_with_its_cause_also_if_the_answer_hides_the_queue()
     let hidden = RequestRefused::QueueNotFound { name: queue("payroll") };
     assert_eq!(world.response(asked), Some(Err(hidden.into())), "the answer does not wait");
     world.node.set_address(None);
-    pass(&mut world, 0);
+    world.pass(Duration::ZERO);
     for name in ["unwatched", "missing"] {
         world.get_as(eve, send(name)).unwrap_err();
     }
     grant(&mut world, Some("payroll"), "eve", Rights::SET_QUEUE_PROPERTIES, Rights::NONE);
-    let receive =
-        leader::Request::Receive { xid: None, queue: queue("payroll"), wait: Duration::ZERO, passes_failed: false };
+    let receive = receive_request(None, queue("payroll"), Duration::ZERO);
     world.get_as(eve, Request::Queue(receive)).unwrap_err();
     world.get_as(eve, set("payroll", Settings::new().label("mine"))).unwrap();
     world.get_as(eve, set("payroll", Settings::new().audit(Audit::None))).unwrap_err();
-    pass(&mut world, 0);
+    world.pass(Duration::ZERO);
     let refused = || AuditFilter::new().action("access.refused");
     let expected = [
         "eve access.refused [payroll] may not send to the queue: lacks WriteMessage",
@@ -282,7 +266,7 @@ fn s21_a_message_without_the_required_signature_is_recorded_however_it_is_sent()
     for request in [send("payroll"), pipelined, Request::Queue(leader::Request::SendExpress { messages: messages() })] {
         world.get(request).unwrap_err();
     }
-    pass(&mut world, 2_000);
+    world.pass(Duration::from_millis(2_000));
     let refused = records(&mut world, AuditFilter::new().action("access"));
     let counts: Vec<_> = refused.iter().map(|record| (record.detail.as_str(), record.count)).collect();
     assert_eq!(counts, [("the message is not signed for the queue", 3)]);
@@ -296,9 +280,9 @@ fn s21_a_flood_of_refusals_is_two_records_and_one_entry_a_second() {
         for _ in 0..10 {
             world.get_as(eve, send("payroll")).unwrap_err();
         }
-        pass(&mut world, 100);
+        world.pass(Duration::from_millis(100));
     }
-    pass(&mut world, 1_000);
+    world.pass(Duration::from_millis(1_000));
     let found = records(&mut world, AuditFilter::new().user("eve"));
     assert_eq!((found.len(), found.iter().map(|record| record.count).sum::<u64>()), (2, 7_000));
     assert!(world.log.len() - entries <= 73, "{}", world.log.len() - entries);
@@ -313,7 +297,7 @@ fn s21_refusals_from_too_many_addresses_are_counted_for_their_user() {
         world.get_as(eve, send("payroll")).unwrap_err();
     }
     while world.node.next_tick().is_some_and(|due| due <= world.now) {
-        pass(&mut world, 0);
+        world.pass(Duration::ZERO);
     }
     let last = records(&mut world, AuditFilter::new().newest_first().limit(1)).remove(0);
     assert_eq!((last.id, last.address, last.count), (REFUSALS_COUNTED_MAX as u64 + 4, None, 5));

@@ -7,6 +7,7 @@ use handfast_protocol::{ConnectionId, CountedBlame, GlobalId, ResourceKind};
 use handfast_queue::leader::{self, Batch};
 use handfast_state_machine::limits::{CHAIN_LINGER, LINGER};
 use handfast_state_machine::{Event, Request, Response};
+use handfast_test_requests::peek_request;
 
 use crate::world::{World, queue, resource};
 
@@ -105,14 +106,7 @@ fn c7_a_disconnect_counts_only_against_the_head() {
     ahead(&mut world, head, 2, Batch::of(1));
     world.step(Event::Disconnected { connection: crate::world::CONNECTION });
     world.settle();
-    let peek = leader::Request::Peek {
-        queue: queue("orders"),
-        after: None,
-        selector: None,
-        limit: 3,
-        body_bytes: 9,
-        held: false,
-    };
+    let peek = peek_request(queue("orders"), 3, 9);
     let asked = world.ask_on(ConnectionId(9), Request::Queue(peek));
     let Some(Ok(Response::Queue(leader::Response::Peeked(page)))) = world.response(asked) else { panic!("no page") };
     assert_eq!(page.iter().map(|one| one.message.abandoned).collect::<Vec<_>>(), [1, 0, 0]);
@@ -126,9 +120,7 @@ fn c9_conclusions_share_an_fsync_while_a_successor_waits() {
     let before = world.log.len();
     let entries_after = |world: &mut World, id, pause| {
         world.send_request(Request::ReportAhead { id });
-        world.now = world.now.after(pause);
-        world.step(Event::Tick);
-        world.settle();
+        world.pass(pause);
         world.log.len() - before
     };
     assert_eq!(entries_after(&mut world, head, CHAIN_LINGER / 2), 0);

@@ -7,13 +7,12 @@ use handfast_coordinator::{Note, ResourceRequest, ResourceResponse, Votes};
 use handfast_protocol::{ConnectionId, GlobalId, Heuristic, RequestId, ResourceKind, ResourceName};
 use handfast_queue::leader::{self, RequestRefused};
 use handfast_state_machine::{Event, Refusal, Request, Response, local_branch};
+use handfast_test_requests::receive_request;
 
 use crate::world::{World, message, queue, resource};
 
 fn cluster() -> World {
-    let mut world = World::new();
-    world.create("orders");
-    world.in_cluster()
+    World::with_queues(&["orders"]).in_cluster()
 }
 
 fn list() -> Request {
@@ -71,12 +70,7 @@ fn p73_no_message_waits_for_a_barrier_after_the_wait() {
     let mut world = cluster();
     world.create("shipments");
     let (xid, wait) = (Some(local_branch(world.begin())), Duration::from_secs(1));
-    let request = world.send_request(Request::Queue(leader::Request::Receive {
-        xid,
-        queue: queue("orders"),
-        wait,
-        passes_failed: false,
-    }));
+    let request = world.send_request(Request::Queue(receive_request(xid, queue("orders"), wait)));
     world.send(None, "shipments", "one");
     world.now = world.now.after(wait);
     world.step(Event::Tick);

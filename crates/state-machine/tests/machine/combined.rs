@@ -7,28 +7,16 @@ use handfast_protocol::{ConnectionId, GlobalId, ResourceKind, RollbackReason, Ti
 use handfast_queue::leader::{self, RequestRefused, Space};
 use handfast_state_machine::inspection::{Inspected, Inspection};
 use handfast_state_machine::{Event, Refusal, Request, Response};
+use handfast_test_requests::begin_receive_request;
 
 use crate::world::{World, message, queue, resource};
 
 fn begin_receive(wait: u64) -> Request {
-    Request::BeginReceive {
-        timeout: Duration::from_secs(20),
-        queue: queue("orders"),
-        wait: Duration::from_secs(wait),
-        passes_failed: false,
-        hold: false,
-    }
+    begin_receive_request(Duration::from_secs(20), queue("orders"), Duration::from_secs(wait))
 }
 
 fn send_commit(id: GlobalId, to: &str) -> Request {
     Request::SendCommit { id, votes: Votes::default(), messages: vec![message(to, "done")] }
-}
-
-fn with_queues() -> World {
-    let mut world = World::new();
-    world.create("orders");
-    world.create("shipments");
-    world
 }
 
 /// Returns the started transaction and the body of its message.
@@ -49,7 +37,7 @@ fn open_transactions(world: &mut World) -> usize {
 
 #[test]
 fn two_requests_and_one_entry_move_a_message() {
-    let mut world = with_queues();
+    let mut world = World::with_queues(&["orders", "shipments"]);
     world.send(None, "orders", "one");
     let before = world.log.len();
     let (id, body) = begun(world.get(begin_receive(0)));
@@ -66,7 +54,7 @@ fn two_requests_and_one_entry_move_a_message() {
 
 #[test]
 fn without_a_message_there_is_no_transaction() {
-    let mut world = with_queues();
+    let mut world = World::with_queues(&["orders", "shipments"]);
     let none = Ok(Response::Queue(leader::Response::NoMessage(None)));
     assert_eq!(world.get(begin_receive(0)), none);
     let waiting = world.send_request(begin_receive(5));
@@ -78,20 +66,14 @@ fn without_a_message_there_is_no_transaction() {
     assert_eq!(world.response(waiting), Some(none));
     assert_eq!(open_transactions(&mut world), 0);
 
-    let nowhere = Request::BeginReceive {
-        timeout: Duration::ZERO,
-        queue: queue("none"),
-        wait: Duration::ZERO,
-        passes_failed: false,
-        hold: false,
-    };
+    let nowhere = begin_receive_request(Duration::ZERO, queue("none"), Duration::ZERO);
     assert!(matches!(world.get(nowhere), Err(Refusal::Queue(_))));
     assert_eq!(open_transactions(&mut world), 0);
 }
 
 #[test]
 fn who_waits_gets_the_message_that_comes() {
-    let mut world = with_queues();
+    let mut world = World::with_queues(&["orders", "shipments"]);
     let waiting = world.send_request(begin_receive(5));
     world.settle();
     world.send(None, "orders", "one");
@@ -103,7 +85,7 @@ fn who_waits_gets_the_message_that_comes() {
 
 #[test]
 fn its_time_begins_with_its_message() {
-    let mut world = with_queues();
+    let mut world = World::with_queues(&["orders", "shipments"]);
     let waiting = world.send_request(begin_receive(60));
     world.settle();
     let later = |world: &mut World, seconds: u64| {
@@ -125,7 +107,7 @@ fn its_time_begins_with_its_message() {
 
 #[test]
 fn who_waits_and_hangs_up_leaves_nothing() {
-    let mut world = with_queues();
+    let mut world = World::with_queues(&["orders", "shipments"]);
     let connection = ConnectionId(7);
     let waiting = world.ask_on(connection, begin_receive(5));
     world.settle();
@@ -139,7 +121,7 @@ fn who_waits_and_hangs_up_leaves_nothing() {
 
 #[test]
 fn a_send_that_is_refused_refuses_the_commit() {
-    let mut world = with_queues();
+    let mut world = World::with_queues(&["orders", "shipments"]);
     world.send(None, "orders", "one");
     let (id, _) = begun(world.get(begin_receive(0)));
     assert!(matches!(world.get(send_commit(id, "none")), Err(Refusal::Queue(_))));
@@ -153,7 +135,7 @@ fn a_send_that_is_refused_refuses_the_commit() {
 
 #[test]
 fn a_commit_that_is_refused_has_sent_nothing() {
-    let mut world = with_queues();
+    let mut world = World::with_queues(&["orders", "shipments"]);
     world.add(resource("ledger", ResourceKind::PostgresTwoPhase));
     world.send(None, "orders", "one");
     let (id, _) = begun(world.get(begin_receive(0)));
@@ -167,7 +149,7 @@ fn a_commit_that_is_refused_has_sent_nothing() {
 /// proposes a command, after those that the queue leader proposed in the same step.
 #[test]
 fn sends_of_other_clients_are_discarded_with_the_transaction() {
-    let mut world = with_queues();
+    let mut world = World::with_queues(&["orders", "shipments"]);
     let waiting = world.send_request(begin_receive(5));
     world.settle();
     let list = coordinator::Request::ListTransactions { in_doubt: false, after: None, limit: 1 };
@@ -180,9 +162,7 @@ fn sends_of_other_clients_are_discarded_with_the_transaction() {
     expiring.properties.time_to_be_received = Some(Duration::from_secs(4));
     let send = leader::Request::Send { xid: None, producer: None, messages: vec![expiring] };
     world.queues(send).unwrap();
-    world.now = Timestamp(world.now.0 + 5_000);
-    world.step(Event::Tick);
-    world.settle();
+    world.pass(Duration::from_secs(5));
     assert_eq!(world.response(waiting), Some(Ok(Response::Queue(leader::Response::NoMessage(None)))));
     assert_eq!((world.count("shipments"), open_transactions(&mut world)), (0, 0));
     world.check();
@@ -191,7 +171,7 @@ fn sends_of_other_clients_are_discarded_with_the_transaction() {
 #[test]
 fn a_consumer_is_near_its_timeout_after_three_quarters_of_it_or_without_one() {
     for (limit, seconds, is_near) in [(900, 674, false), (900, 675, true), (86_400, 30, true)] {
-        let (mut world, mut request) = (with_queues(), begin_receive(0));
+        let (mut world, mut request) = (World::with_queues(&["orders", "shipments"]), begin_receive(0));
         world.send(None, "orders", "one");
         if let Request::BeginReceive { timeout, .. } = &mut request {
             *timeout = Duration::from_secs(limit);

@@ -1,33 +1,21 @@
 //! Process-wide conditions, such as disk space and size limits, apply to every leadership.
 
 use bytes::Bytes;
-use handfast_protocol::Properties;
-use handfast_queue::leader::{self, NewBody, NewMessage, RequestRefused, Space};
+use handfast_queue::leader::{self, RequestRefused, Space};
 use handfast_state_machine::{Event, Refusal, Sizes};
+use handfast_test_requests::new_message;
 
 use crate::world::{World, queue};
 
 fn send(bytes: usize) -> leader::Request {
-    let body = NewBody::Inline(Bytes::from(vec![b'x'; bytes]));
-    let message = NewMessage {
-        queue: queue("orders"),
-        properties: Properties::default(),
-        body,
-        deliver: None,
-        order_key: None,
-        options: None,
-        may_reply: false,
-        signature: Default::default(),
-        reserved_id: None,
-    };
+    let message = new_message(queue("orders"), vec![b'x'; bytes]);
     leader::Request::Send { xid: None, producer: None, messages: vec![message] }
 }
 
 /// If the disk is full before an epoch begins, it is full in that epoch and in the next one (P18).
 #[test]
 fn p18_a_leadership_begins_with_the_space_that_there_is() {
-    let mut world = World::new();
-    world.create("orders");
+    let mut world = World::with_queues(&["orders"]);
     assert!(world.queues(send(1)).is_ok());
     world.lead();
     world.step(Event::Space(Space::Low));

@@ -31,8 +31,7 @@ fn remote(name: &str) -> Request {
 
 #[test]
 fn each_change_is_authorized_behind_the_earlier_ones_and_a_refusal_leaves_none() {
-    let mut world = World::new();
-    world.create("orders");
+    let mut world = World::with_queues(&["orders"]);
     let ann = add(&mut world, "ann");
     grant(&mut world, Some("orders"), "ann", Rights::CHANGE_QUEUE_PERMISSIONS, Rights::NONE);
     let gain = of_ann("orders", Rights::SET_QUEUE_PROPERTIES, Rights::NONE);

@@ -8,6 +8,7 @@ use handfast_protocol::{GlobalId, Rights, RollbackReason, UserId};
 use handfast_queue::Blame;
 use handfast_queue::leader::{self, MoveTarget, Received, RequestRefused};
 use handfast_state_machine::{Refusal, Request, Response, local_branch};
+use handfast_test_requests::begin_receive_request;
 
 use crate::rights::{add, grant};
 use crate::world::{World, message, queue};
@@ -18,19 +19,11 @@ fn token(id: GlobalId, secret: usize) -> Token {
 
 /// A transaction that has received an order, and a user who has joined it and may only send to `picks`.
 fn joined() -> (World, GlobalId, Received, UserId) {
-    let mut world = World::new();
-    world.create("orders");
-    world.create("picks");
+    let mut world = World::with_queues(&["orders", "picks"]);
     let bob = add(&mut world, "bob");
     grant(&mut world, Some("picks"), "bob", Rights::WRITE_MESSAGE, Rights::NONE);
     world.send(None, "orders", "order");
-    let begin = Request::BeginReceive {
-        timeout: Duration::ZERO,
-        queue: queue("orders"),
-        wait: Duration::ZERO,
-        passes_failed: false,
-        hold: false,
-    };
+    let begin = begin_receive_request(Duration::ZERO, queue("orders"), Duration::ZERO);
     let Ok(Response::Begun { id, received, .. }) = world.get(begin) else { panic!("no order") };
     world.coordinator(coordinator::Request::Export { token: token(id, 0) }).unwrap();
     assert!(is_hidden(&send(&mut world, bob, id, "picks")));
@@ -56,16 +49,8 @@ fn commit(world: &mut World, id: GlobalId) -> coordinator::Response {
 
 /// The `attempts` and `abandoned` of the order.
 fn counts(world: &mut World) -> (u32, u32) {
-    let peek = leader::Request::Peek {
-        queue: queue("orders"),
-        after: None,
-        selector: None,
-        limit: 1,
-        body_bytes: 0,
-        held: true,
-    };
-    let Ok(leader::Response::Peeked(page)) = world.queues(peek) else { panic!("no page") };
-    (page[0].message.attempts, page[0].message.abandoned)
+    let message = world.first_held("orders").message;
+    (message.attempts, message.abandoned)
 }
 
 #[test]

@@ -10,14 +10,14 @@ use handfast_protocol::{
 };
 use handfast_queue::leader;
 use handfast_state_machine::{Event, Refusal, Request as Combined, local_branch};
+use handfast_test_requests::{begin_receive_request, receive_request};
 
 use crate::marker::is_check;
 use crate::world::{World, queue, resource};
 
 /// A transaction of an exclusive reader, which has received the only order.
 fn reading() -> (World, GlobalId) {
-    let mut world = World::new();
-    world.create("orders");
+    let mut world = World::with_queues(&["orders"]);
     world.add(resource("ledger", ResourceKind::SqliteMarker));
     world.send(None, "orders", "one");
     world.queues(leader::Request::OpenExclusive { queue: queue("orders"), wait: Duration::ZERO }).unwrap();
@@ -33,9 +33,7 @@ fn enlist(world: &mut World, id: GlobalId) -> Result<Response, Refusal> {
 }
 
 fn lose_lease(world: &mut World) {
-    world.now = world.now.after(Duration::from_mins(10));
-    world.step(Event::Tick);
-    world.settle();
+    world.pass(Duration::from_mins(10));
 }
 
 #[test]
@@ -61,13 +59,7 @@ fn p128_a_lost_lease_returns_no_message_before_the_check() {
 /// Takes a worker's next order through `within`, up to its report.
 fn work_ahead(world: &mut World) -> Option<(GlobalId, RequestId)> {
     let (timeout, wait) = (Duration::from_mins(1), Duration::from_mins(1));
-    let receive = world.send_request(Combined::BeginReceive {
-        timeout,
-        queue: queue("orders"),
-        wait,
-        passes_failed: false,
-        hold: false,
-    });
+    let receive = world.send_request(begin_receive_request(timeout, queue("orders"), wait));
     let Ok(handfast_state_machine::Response::Begun { id, .. }) = world.response(receive)? else { panic!() };
     enlist(world, id).unwrap();
     world.send_request(Combined::Coordinator(Request::Commit { id, votes: Votes::default() }));
@@ -78,8 +70,7 @@ fn work_ahead(world: &mut World) -> Option<(GlobalId, RequestId)> {
 #[test]
 fn p157_reports_ahead_share_a_round_until_its_time_or_until_the_worker_waits() {
     for waits in [false, true] {
-        let mut world = World::new();
-        world.create("orders");
+        let mut world = World::with_queues(&["orders"]);
         world.add(resource("ledger", ResourceKind::PostgresMarker));
         ["one", "two"].into_iter().for_each(|body| world.send(None, "orders", body));
         let (ids, reports): (Vec<_>, Vec<_>) = (0..2).map(|_| work_ahead(&mut world).unwrap()).unzip();
@@ -102,8 +93,7 @@ fn p157_reports_ahead_share_a_round_until_its_time_or_until_the_worker_waits() {
 
 /// A server that has restarted while a transaction with an early marker had two orders, one from after its enlist.
 fn restarted(kind: ResourceKind) -> (World, GlobalId) {
-    let mut world = World::new();
-    world.create("orders");
+    let mut world = World::with_queues(&["orders"]);
     world.add(resource("ledger", kind));
     ["one", "two"].into_iter().for_each(|body| world.send(None, "orders", body));
     let id = world.begin();
@@ -145,7 +135,7 @@ fn p144_a_receive_after_the_enlist_is_answered_only_when_its_lock_is_logged() {
     enlist(&mut world, id).unwrap();
     world.send(None, "orders", "two");
     let xid = Some(local_branch(id));
-    let receive = leader::Request::Receive { xid, queue: queue("orders"), wait: Duration::ZERO, passes_failed: false };
+    let receive = receive_request(xid, queue("orders"), Duration::ZERO);
     let request = world.send_request(handfast_state_machine::Request::Queue(receive));
     world.step(Event::Follow);
     assert_eq!(world.response(request), Some(Err(Refusal::Unknown)));

@@ -135,8 +135,7 @@ fn p4_time_never_goes_back() {
 #[test]
 fn replay_gives_the_same_state() {
     let build = || {
-        let mut world = World::new();
-        world.create("orders");
+        let mut world = World::with_queues(&["orders"]);
         world.send(None, "orders", "one");
         let id = world.begin();
         world.send(Some(id), "orders", "two");

@@ -7,14 +7,9 @@ use handfast_queue::leader::limits::EXPRESS_BYTES_MAX;
 use handfast_queue::leader::{self, RequestRefused};
 use handfast_state_machine::limits::LINGER;
 use handfast_state_machine::{Event, Refusal, Request, Response, Sizes};
+use handfast_test_requests::receive_request;
 
 use crate::world::{World, message, queue};
-
-fn with_queue() -> World {
-    let mut world = World::new();
-    world.create("readings");
-    world
-}
 
 fn express(body: &str) -> Request {
     Request::Queue(leader::Request::SendExpress { messages: vec![message("readings", body)] })
@@ -35,7 +30,7 @@ fn end_lingering(world: &mut World) {
 
 #[test]
 fn sends_are_acknowledged_at_once_and_share_an_entry() {
-    for mut world in [with_queue(), with_queue().in_cluster()] {
+    for mut world in [World::with_queues(&["readings"]), World::with_queues(&["readings"]).in_cluster()] {
         assert!((0..200).all(|number| is_acknowledged(&mut world, &number.to_string())));
         assert_eq!((world.proposed.len(), world.barriers.len()), (0, 0));
         end_lingering(&mut world);
@@ -50,13 +45,8 @@ fn sends_are_acknowledged_at_once_and_share_an_entry() {
 fn a_waiting_receive_ends_the_lingering_and_gets_only_a_durable_message() {
     // With the smallest size, the send itself seals its entry.
     for batch_bytes in [1, Sizes::default().batch_bytes] {
-        let mut world = with_queue().with_sizes(Sizes { batch_bytes, ..Sizes::default() });
-        let receive = leader::Request::Receive {
-            xid: None,
-            queue: queue("readings"),
-            wait: Duration::from_secs(9),
-            passes_failed: false,
-        };
+        let mut world = World::with_queues(&["readings"]).with_sizes(Sizes { batch_bytes, ..Sizes::default() });
+        let receive = receive_request(None, queue("readings"), Duration::from_secs(9));
         let request = world.send_request(Request::Queue(receive));
         assert!(is_acknowledged(&mut world, "1"));
         assert_eq!((world.proposed.len(), world.response(request)), (1, None));
@@ -67,7 +57,7 @@ fn a_waiting_receive_ends_the_lingering_and_gets_only_a_durable_message() {
 
 #[test]
 fn a_durable_send_makes_the_earlier_ones_durable() {
-    let mut world = with_queue();
+    let mut world = World::with_queues(&["readings"]);
     assert!(is_acknowledged(&mut world, "1"));
     world.send(None, "readings", "2");
     assert!(is_acknowledged(&mut world, "3"));
@@ -78,7 +68,7 @@ fn a_durable_send_makes_the_earlier_ones_durable() {
 
 #[test]
 fn beyond_the_budget_a_sender_waits_for_the_disk() {
-    let (mut world, body) = (with_queue(), "x".repeat(60 << 10));
+    let (mut world, body) = (World::with_queues(&["readings"]), "x".repeat(60 << 10));
     let acknowledged = (0..1_000).take_while(|_| is_acknowledged(&mut world, &body)).count();
     assert!((EXPRESS_BYTES_MAX * 9 / 10..=EXPRESS_BYTES_MAX).contains(&(acknowledged * body.len())), "{acknowledged}");
     world.settle();
@@ -89,7 +79,7 @@ fn beyond_the_budget_a_sender_waits_for_the_disk() {
 
 #[test]
 fn acknowledged_messages_count_towards_the_quota() {
-    let mut world = with_queue();
+    let mut world = World::with_queues(&["readings"]);
     let changes = Settings::new().set("quota-messages", "1").unwrap();
     world.queues(leader::Request::SetQueue { name: queue("readings"), changes }).unwrap();
     assert!(is_acknowledged(&mut world, "1"));
@@ -99,7 +89,7 @@ fn acknowledged_messages_count_towards_the_quota() {
 
 #[test]
 fn the_end_of_an_epoch_answers_no_send_twice() {
-    let mut world = with_queue().in_cluster();
+    let mut world = World::with_queues(&["readings"]).in_cluster();
     assert!(is_acknowledged(&mut world, "1"));
     world.step(Event::Follow);
     assert_eq!(world.responses, []);
@@ -108,7 +98,7 @@ fn the_end_of_an_epoch_answers_no_send_twice() {
 
 #[test]
 fn a_stop_carries_over_to_the_next_epoch() {
-    let mut world = with_queue();
+    let mut world = World::with_queues(&["readings"]);
     assert!(world.node.drain_express());
     world.lead();
     world.settle();

@@ -11,6 +11,7 @@ use handfast_queue::leader;
 use handfast_state_machine::{
     Approach, Attached, Attachment, Event, ForeignBranch, ForeignState, Refusal, Request, Response, local_branch,
 };
+use handfast_test_requests::receive_request;
 use uuid::Uuid;
 
 use crate::rights::{add, grant};
@@ -34,9 +35,7 @@ fn prepare(world: &mut World, xid: &Xid) {
     let (xid, wait) = (xid.clone(), Duration::ZERO);
     world.send(None, "orders", "order");
     world.queues(leader::Request::Start { xid: xid.clone(), timeout: Duration::from_secs(60) }).unwrap();
-    world
-        .queues(leader::Request::Receive { xid: Some(xid.clone()), queue: queue("orders"), wait, passes_failed: false })
-        .unwrap();
+    world.queues(receive_request(Some(xid.clone()), queue("orders"), wait)).unwrap();
     world.queues(leader::Request::End { xid: xid.clone() }).unwrap();
     let voted = world.get(Request::Participant(leader::Request::Prepare { xid }));
     assert_eq!(voted, Ok(Response::Queue(leader::Response::Voted(PrepareVote::Commit))));
@@ -104,8 +103,7 @@ fn an_attach_in_flight_gets_a_response_when_the_leadership_ends() {
 /// A coordinator recovers its branches in pages, and never sees those of other coordinators (D9).
 #[test]
 fn d9_a_coordinator_recovers_its_own_branches_after_a_crash() {
-    let mut world = World::new();
-    world.create("orders");
+    let mut world = World::with_queues(&["orders"]);
     let other_format = Xid { format_id: 9, ..branch(3, 9) };
     let short = Xid { gtrid: Gtrid::new(vec![0; 16]).unwrap(), ..branch(3, 9) };
     let all = [branch(2, 1), branch(3, 1), branch(3, 2), branch(3, 3), branch(4, 1), other_format, short];
@@ -127,8 +125,7 @@ fn d9_a_coordinator_recovers_its_own_branches_after_a_crash() {
 /// The list has the branches that wait for other coordinators. Our own coordinator shows those that it decides (G6).
 #[test]
 fn g6_branches_of_other_coordinators_are_listed() {
-    let mut world = World::new();
-    world.create("orders");
+    let mut world = World::with_queues(&["orders"]);
     world.add(resource("ledger", ResourceKind::SqliteMarker));
     let own = world.begin();
     world.send(Some(own), "orders", "own");
@@ -160,8 +157,7 @@ fn g6_branches_of_other_coordinators_are_listed() {
 
 #[test]
 fn p100_a_session_neither_lists_nor_ends_the_branches_of_handfasts_coordinators() {
-    let mut world = World::new();
-    world.create("orders");
+    let mut world = World::with_queues(&["orders"]);
     world.add(resource("ledger", ResourceKind::SqliteMarker));
     let own = world.begin();
     world.send(Some(own), "orders", "own");
@@ -207,8 +203,7 @@ fn p100_a_session_neither_lists_nor_ends_the_branches_of_handfasts_coordinators(
 /// Such a rollback would wait for the prepare (P102), and then end a branch that has voted to commit.
 #[test]
 fn p100_a_session_cannot_roll_back_a_branch_while_its_coordinator_prepares_it() {
-    let mut world = World::new();
-    world.create("orders");
+    let mut world = World::with_queues(&["orders"]);
     let xid = branch(3, 1);
     work(&mut world, UserId::ADMINISTRATOR, &xid);
     world.send_request(Request::Participant(leader::Request::Prepare { xid: xid.clone() }));
@@ -230,8 +225,7 @@ fn work(world: &mut World, user: UserId, xid: &Xid) {
 
 #[test]
 fn p105_a_prepared_or_forced_branch_belongs_to_its_user() {
-    let mut world = World::new();
-    world.create("orders");
+    let mut world = World::with_queues(&["orders"]);
     let (ann, bob) = (add(&mut world, "ann"), add(&mut world, "bob"));
     grant(&mut world, Some("orders"), "ann", Rights::WRITE_MESSAGE, Rights::NONE);
     for name in ["ann", "bob"] {
@@ -264,8 +258,7 @@ fn p105_a_prepared_or_forced_branch_belongs_to_its_user() {
 
 #[test]
 fn p104_branches_in_every_state_are_listed_in_pages() {
-    let mut world = World::new();
-    world.create("orders");
+    let mut world = World::with_queues(&["orders"]);
     world.begin();
     let xids = [1, 2, 3, 4].map(|sequence| Xid { format_id: 9, ..branch(3, sequence) });
     prepare(&mut world, &xids[0]);
@@ -315,18 +308,12 @@ fn receive(xid: Option<&Xid>, in_order: bool) -> leader::Request {
     }
 }
 
-fn pass(world: &mut World, seconds: u64) {
-    world.now = world.now.after(Duration::from_secs(seconds));
-    world.step(Event::Tick);
-    world.settle();
-}
-
 #[test]
 fn p136_the_messages_of_a_lost_consumer_wait_for_its_coordinator() {
     let (mut world, xid) = abandoned_branch();
     world.queues(leader::Request::Rollback { xid: xid.clone(), blame: None }).unwrap();
     for _ in 0..3 {
-        pass(&mut world, 9);
+        world.pass(Duration::from_secs(9));
         assert_eq!(world.receive(None, "orders"), None);
         assert_eq!(recover(&mut world, 3, None, 10), std::slice::from_ref(&xid));
     }
@@ -356,7 +343,7 @@ fn p228_a_rollback_of_unknown_cause_waits_for_what_the_coordinator_knows() {
                 let cause = AbortCause { reason: String::new(), blame, is_outage };
                 world.get(Request::Participant(leader::Request::Abort { xid, cause })).unwrap();
             }
-            None => pass(&mut world, 2),
+            None => world.pass(Duration::from_secs(2)),
         }
         let Ok(leader::Response::Received(order)) = world.queues(receive(None, false)) else { panic!("it is held") };
         assert_eq!(order.message.abandoned, abandoned);
@@ -371,9 +358,9 @@ fn p136_held_messages_return_after_a_sweep_or_without_a_scan() {
         if is_swept {
             world.get(Request::Participant(leader::Request::Rollback { xid, blame: None })).unwrap();
         } else {
-            pass(&mut world, 9);
+            world.pass(Duration::from_secs(9));
             assert_eq!(recover(&mut world, 4, None, 10), []);
-            pass(&mut world, 2);
+            world.pass(Duration::from_secs(2));
         }
         assert_eq!(world.receive(None, "orders").as_deref(), Some("order"));
         world.check();

@@ -11,6 +11,7 @@ use handfast_queue::leader::{self, NewMessage, RequestRefused};
 use handfast_queue::limits::ORDER_LEVEL;
 use handfast_queue::{ClientId, Refused};
 use handfast_state_machine::{Event, Refusal, Request, Response, local_branch};
+use handfast_test_requests::peek_request;
 
 use crate::marker::is_check;
 use crate::topics::distribute;
@@ -72,14 +73,8 @@ fn joined(world: &mut World, message: NewMessage, prepared: &[ResourceName]) -> 
     id
 }
 
-fn pass(world: &mut World, time: Duration) {
-    world.now = world.now.after(time);
-    world.step(Event::Tick);
-    world.settle();
-}
-
 fn start_round(world: &mut World) {
-    pass(world, Duration::from_millis(10));
+    world.pass(Duration::from_millis(10));
 }
 
 fn found(world: &mut World, states: &[MarkerState]) {
@@ -304,7 +299,7 @@ fn p214_a_waiting_send_is_counted_reported_and_kept() {
 
     start_round(&mut world);
     world.told(is_check, Err(CallFailed::TimedOut { resource: ledger() }));
-    pass(&mut world, Duration::from_secs(31));
+    world.pass(Duration::from_secs(31));
     let Ok(leader::Response::Stalls(stalls)) = world.queues(leader::Request::ListStalls { queue: None }) else {
         panic!()
     };
@@ -331,7 +326,7 @@ fn p214_a_queue_with_a_waiting_send_is_not_deleted_and_a_peek_finds_the_send() {
     assert_eq!(deleted, Err(Refusal::Queue(refused)));
 
     let (name, limit, body_bytes) = (queue("others"), 10, 100);
-    let peek = leader::Request::Peek { queue: name, selector: None, after: None, limit, body_bytes, held: false };
+    let peek = peek_request(name, limit, body_bytes);
     let early = world.ask_on(OTHER, Request::Queue(peek.clone()));
     conclude(&mut world, 1);
     assert_eq!(world.response(early), Some(world.queues(peek).map(Response::Queue)));

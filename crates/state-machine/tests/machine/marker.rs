@@ -12,14 +12,19 @@ use handfast_protocol::{
 use handfast_queue::leader;
 use handfast_state_machine::limits::LINGER;
 use handfast_state_machine::{Event, Refusal};
+use handfast_test_requests::receive_request;
 
 use crate::world::{CONNECTION, World, message, queue, resource};
 
+/// Asks to commit, and expects that the last resource is told to decide.
+fn delegate(world: &mut World, id: GlobalId) {
+    let go = Response::Go { verifies: false, probe: None, check: None };
+    assert_eq!(world.coordinator(Request::Commit { id, votes: Votes::default() }), Ok(go));
+}
+
 /// A transaction that has moved an order to the shipments queue and was delegated to its database.
 pub fn delegated() -> (World, GlobalId) {
-    let mut world = World::new();
-    world.create("orders");
-    world.create("shipments");
+    let mut world = World::with_queues(&["orders", "shipments"]);
     world.add(resource("ledger", ResourceKind::SqliteMarker));
     world.send(None, "orders", "one");
     let id = world.begin();
@@ -27,10 +32,7 @@ pub fn delegated() -> (World, GlobalId) {
     world.enlist(id, "ledger");
     world.send(Some(id), "shipments", "one");
     let before = world.log.len();
-    assert_eq!(
-        world.coordinator(Request::Commit { id, votes: Votes::default() }),
-        Ok(Response::Go { verifies: false, probe: None, check: None })
-    );
+    delegate(&mut world, id);
     assert_eq!(world.log.len(), before + 1, "prepare and delegation are one fsync");
     (world, id)
 }
@@ -96,18 +98,14 @@ fn p23_an_exclusive_reader_goes_on_once_its_commit_is_reported() {
     let Some(Ok(Reply::BegunMany { id, received, .. })) = world.response(next) else { panic!("no batch") };
     assert_eq!((&received[0].message.body[..], received.len(), world.log.len()), (&b"two"[..], 1, before));
     world.enlist(id, "ledger");
-    assert_eq!(
-        world.coordinator(Request::Commit { id, votes: Votes::default() }),
-        Ok(Response::Go { verifies: false, probe: None, check: None })
-    );
+    delegate(&mut world, id);
     assert_eq!((world.log.len(), world.count("shipments")), (before + 1, 1));
     world.check();
 }
 
 #[test]
 fn a_report_does_not_linger_while_a_receive_waits_for_its_key() {
-    let mut world = World::new();
-    world.create("orders");
+    let mut world = World::with_queues(&["orders"]);
     let changes = Settings::new().order(Order::Key);
     world.queues(leader::Request::SetQueue { name: queue("orders"), changes }).unwrap();
     world.add(resource("ledger", ResourceKind::SqliteMarker));
@@ -117,17 +115,9 @@ fn a_report_does_not_linger_while_a_receive_waits_for_its_key() {
     let id = world.begin();
     assert_eq!(world.receive(Some(id), "orders").as_deref(), Some("one"));
     world.enlist(id, "ledger");
-    assert_eq!(
-        world.coordinator(Request::Commit { id, votes: Votes::default() }),
-        Ok(Response::Go { verifies: false, probe: None, check: None })
-    );
+    delegate(&mut world, id);
     world.send_request(handfast_state_machine::Request::ReportAhead { id });
-    let next = world.queues(leader::Request::Receive {
-        xid: None,
-        queue: queue("orders"),
-        wait: LINGER,
-        passes_failed: false,
-    });
+    let next = world.queues(receive_request(None, queue("orders"), LINGER));
     assert!(matches!(&next, Ok(leader::Response::Received(next)) if next.message.body == "two"), "{next:?}");
 }
 
@@ -135,26 +125,17 @@ fn a_report_does_not_linger_while_a_receive_waits_for_its_key() {
 #[test]
 fn q30_the_failure_of_a_delegated_batch_costs_no_attempt() {
     use handfast_state_machine::{Request as Combined, Response as Reply};
-    let mut world = World::new();
-    world.create("orders");
+    let mut world = World::with_queues(&["orders"]);
     world.add(resource("ledger", ResourceKind::SqliteMarker));
     ["one", "two"].into_iter().for_each(|body| world.send(None, "orders", body));
     let (wait, batch) = (Duration::from_secs(5), leader::Batch::of(10));
     let begin = Combined::BeginReceiveMany { timeout: wait, queue: queue("orders"), wait, batch, hold: false };
     let Ok(Reply::BegunMany { id, .. }) = world.get(begin) else { panic!("no batch") };
     world.enlist(id, "ledger");
-    assert_eq!(
-        world.coordinator(Request::Commit { id, votes: Votes::default() }),
-        Ok(Response::Go { verifies: false, probe: None, check: None })
-    );
+    delegate(&mut world, id);
     let blame = Some(handfast_queue::Blame::Message { error: "no such customer".to_owned() });
     world.get(Combined::Rollback { id, blame }).unwrap();
-    let again = world.queues(leader::Request::Receive {
-        xid: None,
-        queue: queue("orders"),
-        wait: Duration::ZERO,
-        passes_failed: false,
-    });
+    let again = world.queues(receive_request(None, queue("orders"), Duration::ZERO));
     let Ok(leader::Response::Received(again)) = again else { panic!("{again:?}") };
     assert_eq!((again.message.attempts, again.message.abandoned), (0, 1));
 }
@@ -241,11 +222,8 @@ fn p11_a_lost_client_leaves_it_in_doubt_until_the_row_is_read() {
 
 /// The failed and the abandoned attempts that the next receive finds noted on the order, after its delay.
 fn failures(world: &mut World) -> (u32, u32) {
-    world.now = world.now.after(Duration::from_secs(60));
-    world.step(Event::Tick);
-    world.settle();
-    let receive =
-        leader::Request::Receive { xid: None, queue: queue("orders"), wait: Duration::ZERO, passes_failed: false };
+    world.pass(Duration::from_secs(60));
+    let receive = receive_request(None, queue("orders"), Duration::ZERO);
     match world.queues(receive) {
         Ok(leader::Response::Received(received)) => (received.message.attempts, received.message.abandoned),
         other => panic!("no order: {other:?}"),
@@ -274,7 +252,7 @@ fn p17_p22_a_purge_ends_with_what_is_given_back() {
     let purge = leader::Request::Purge { name: queue("orders"), to_dead_letter: true, within: None };
     world.send_request(handfast_state_machine::Request::Queue(purge));
     let name = handfast_protocol::QueueName::dead_letter();
-    let wait = leader::Request::Receive { xid: None, queue: name, wait: Duration::from_secs(10), passes_failed: false };
+    let wait = receive_request(None, name, Duration::from_secs(10));
     let waiting = world.send_request(handfast_state_machine::Request::Queue(wait));
     world.settle();
     assert_eq!(world.response(waiting), None);
@@ -356,17 +334,13 @@ fn d9_recovery_queries_the_database_automatically() {
 /// A response to a previous leadership decides nothing, whatever the new leader has requested since (P2).
 #[test]
 fn p2_a_response_to_an_ended_leadership_decides_nothing() {
-    let mut world = World::new();
-    world.create("orders");
+    let mut world = World::with_queues(&["orders"]);
     world.add(resource("ledger", ResourceKind::SqliteMarker));
     let mut go = |body: &str| {
         let id = world.begin();
         world.enlist(id, "ledger");
         world.send(Some(id), "orders", body);
-        assert_eq!(
-            world.coordinator(Request::Commit { id, votes: Votes::default() }),
-            Ok(Response::Go { verifies: false, probe: None, check: None })
-        );
+        delegate(&mut world, id);
         id
     };
     let (first, second) = (go("first"), go("second"));

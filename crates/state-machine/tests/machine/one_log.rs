@@ -7,6 +7,7 @@ use handfast_protocol::{GlobalId, Heuristic, ResourceKind, ResourceName, Rollbac
 use handfast_queue::leader;
 use handfast_state_machine::local_branch;
 use handfast_store::{Family, Overlay};
+use handfast_test_requests::receive_request;
 
 use crate::world::{World, queue, resource};
 
@@ -21,9 +22,7 @@ fn commit(id: GlobalId, prepared: &[&str]) -> Request {
 
 #[test]
 fn a_local_transaction_is_one_entry() {
-    let mut world = World::new();
-    world.create("orders");
-    world.create("shipments");
+    let mut world = World::with_queues(&["orders", "shipments"]);
     world.send(None, "orders", "one");
     let before = world.log.len();
     let id = world.begin();
@@ -38,8 +37,7 @@ fn a_local_transaction_is_one_entry() {
 
 #[test]
 fn dropping_it_puts_the_message_back() {
-    let mut world = World::new();
-    world.create("orders");
+    let mut world = World::with_queues(&["orders"]);
     world.send(None, "orders", "one");
     world.send(None, "orders", "two");
     let id = world.begin();
@@ -79,8 +77,7 @@ fn a_transaction_that_ends_well_leaves_no_names() {
 
 /// Sets up a committed transaction that has received an order. Its database has not responded yet.
 fn decided() -> (World, GlobalId) {
-    let mut world = World::new();
-    world.create("orders");
+    let mut world = World::with_queues(&["orders"]);
     world.add(resource("ledger", ResourceKind::PostgresTwoPhase));
     world.send(None, "orders", "one");
     let id = world.begin();
@@ -97,8 +94,7 @@ fn stored_names(world: &World) -> usize {
 /// The shipment is stored, but cannot be received until the order's row is visible (P10).
 #[test]
 fn p10_sends_beside_a_two_phase_branch_wait_for_its_acknowledgment() {
-    let mut world = World::new();
-    world.create("shipments");
+    let mut world = World::with_queues(&["shipments"]);
     world.add(resource("ledger", ResourceKind::PostgresTwoPhase));
     let id = world.begin();
     world.enlist(id, "ledger");
@@ -120,8 +116,7 @@ fn p10_sends_beside_a_two_phase_branch_wait_for_its_acknowledgment() {
 /// first, because both are free by then (P23, G4).
 #[test]
 fn p10_sends_released_in_one_entry_are_handed_out_in_their_order() {
-    let mut world = World::new();
-    world.create("shipments");
+    let mut world = World::with_queues(&["shipments"]);
     world.add(resource("ledger", ResourceKind::PostgresTwoPhase));
     let [first, second] = ["one", "two"].map(|body| {
         let id = world.begin();
@@ -136,8 +131,7 @@ fn p10_sends_released_in_one_entry_are_handed_out_in_their_order() {
     let name = queue("shipments");
     world.queues(leader::Request::OpenExclusive { queue: name.clone(), wait: Duration::ZERO }).unwrap();
     let reader = Some(local_branch(world.begin()));
-    let receive =
-        leader::Request::Receive { xid: reader, queue: name, wait: Duration::from_secs(5), passes_failed: false };
+    let receive = receive_request(reader, name, Duration::from_secs(5));
     let receive = world.send_request(handfast_state_machine::Request::Queue(receive));
     for id in [second, first] {
         let of = |request: &ResourceRequest| matches!(request, ResourceRequest::Commit { xid } if GlobalId::try_from(xid) == Ok(id));
@@ -155,8 +149,7 @@ fn p10_sends_released_in_one_entry_are_handed_out_in_their_order() {
 /// The queue was deleted under the transaction, so its database branch must not commit (P17).
 #[test]
 fn p17_a_conflict_at_apply_rolls_everything_back() {
-    let mut world = World::new();
-    world.create("shipments");
+    let mut world = World::with_queues(&["shipments"]);
     world.add(resource("ledger", ResourceKind::PostgresTwoPhase));
     let id = world.begin();
     world.enlist(id, "ledger");

@@ -7,14 +7,14 @@ use handfast_protocol::{ConnectionId, GlobalId, MessageId, RequestId, ResourceKi
 use handfast_queue::leader::{self, Deliver, NewMessage, RequestRefused};
 use handfast_state_machine::limits::{LINGER, RECENT_COMMITS_AWAITED_FOR};
 use handfast_state_machine::{Event, Refusal, Request, Response, local_branch};
+use handfast_test_requests::peek_request;
 
 use crate::marker::delegated;
 use crate::world::{World, message, queue, resource};
 
 /// A transaction that has scheduled a timeout, and has requested its commit with a database of this kind.
 fn scheduling(kind: ResourceKind) -> (World, GlobalId, MessageId) {
-    let mut world = World::new();
-    world.create("timeouts");
+    let mut world = World::with_queues(&["timeouts"]);
     world.add(resource("ledger", kind));
     let id = world.begin();
     world.enlist(id, "ledger");
@@ -37,14 +37,8 @@ fn cancel(world: &mut World, id: MessageId) -> RequestId {
 
 fn peek(world: &mut World, name: &str) -> RequestId {
     let (queue, limit, body_bytes) = (queue(name), 10, 100);
-    let peek = leader::Request::Peek { queue, selector: None, after: None, limit, body_bytes, held: false };
+    let peek = peek_request(queue, limit, body_bytes);
     world.ask_on(ConnectionId(77), Request::Queue(peek))
-}
-
-fn pass(world: &mut World, time: Duration) {
-    world.now = world.now.after(time);
-    world.step(Event::Tick);
-    world.settle();
 }
 
 const DONE: Option<Result<Response, Refusal>> = Some(Ok(Response::Queue(leader::Response::Done)));
@@ -60,7 +54,7 @@ fn p187_a_cancel_finds_a_message_whose_commit_is_reported_before_or_after_it() {
         if !is_reported {
             world.send_request(Request::ReportAhead { id });
         }
-        pass(&mut world, LINGER);
+        world.pass(LINGER);
         assert_eq!(world.response(request), DONE);
         world.check();
     }
@@ -71,7 +65,7 @@ fn p187_a_cancel_waits_for_the_release_of_a_held_send() {
     let (mut world, _, timeout) = scheduling(ResourceKind::PostgresTwoPhase);
     let request = cancel(&mut world, timeout);
     world.told(|call| matches!(call, ResourceRequest::Commit { .. }), Ok(ResourceResponse::Done));
-    pass(&mut world, LINGER);
+    world.pass(LINGER);
     assert_eq!(world.response(request), DONE);
 }
 
@@ -97,7 +91,7 @@ fn p187_an_enlist_and_a_peek_wait_for_phase_two_unless_the_database_fails() {
         let early = peek(&mut world, "timeouts");
         assert_eq!((world.response(enlist), world.response(early)), (None, None));
         world.told(|call| matches!(call, ResourceRequest::Commit { .. }), result);
-        pass(&mut world, LINGER);
+        world.pass(LINGER);
         let later = peek(&mut world, "timeouts");
         assert!(world.response(enlist).is_some() && world.response(later).is_some());
     }
@@ -107,7 +101,7 @@ fn p187_an_enlist_and_a_peek_wait_for_phase_two_unless_the_database_fails() {
 fn p187_the_wait_ends_with_its_time_or_with_the_epoch() {
     let (mut world, _, timeout) = scheduling(ResourceKind::SqliteMarker);
     let request = cancel(&mut world, timeout);
-    pass(&mut world, RECENT_COMMITS_AWAITED_FOR);
+    world.pass(RECENT_COMMITS_AWAITED_FOR);
     assert!(matches!(world.response(request), Some(Err(Refusal::Queue(RequestRefused::NotWaiting { .. })))));
 
     let (mut world, _, timeout) = scheduling(ResourceKind::SqliteMarker);
@@ -125,7 +119,7 @@ fn p187_a_peek_in_any_session_waits_only_for_a_reported_commit_in_its_queue() {
     world.send_request(Request::ReportAhead { id });
     let (request, elsewhere) = (peek(&mut world, "shipments"), peek(&mut world, "others"));
     assert_eq!((world.response(request), world.response(elsewhere)), (None, Some(before.clone())));
-    pass(&mut world, LINGER);
+    world.pass(LINGER);
     let (seen, later) = (world.response(request).unwrap(), peek(&mut world, "shipments"));
     assert!(seen != before && Some(seen) == world.response(later));
 }

@@ -7,15 +7,13 @@ use handfast_protocol::{
     Acknowledge, CoordinatorId, DeadLetterReason, DeliveryOptions, DeliveryPlace, Incarnation, MessageId, Properties,
     QueueName, RemoteName, Rights, UserId, UserName,
 };
+use handfast_queue::StoredMessage;
 use handfast_queue::leader::{self, Incoming, IncomingBundle, IncomingMessage, NewBody, Taken};
 use handfast_queue::remote::{BundleRefused, Refusal, ReturnPath};
 use handfast_queue::topic::TopicRole;
-use handfast_queue::{Body, StoredMessage};
 use handfast_state_machine::limits::FEATURE_LEVEL;
-use handfast_state_machine::{
-    Approach, Attached, Event, LinkAction, LinkEvent, Outbound, OutboundBundle, OutboundMessage, RemoteRequest,
-    Request, Response,
-};
+use handfast_state_machine::{Approach, Attached, Event, LinkAction, LinkEvent, RemoteRequest, Request, Response};
+use handfast_test_requests::incoming;
 use uuid::Uuid;
 
 use crate::rights::{add, grant};
@@ -85,42 +83,6 @@ fn request(sequence: u64) -> Incoming {
     }
 }
 
-/// A delivery as its destination reads it.
-pub fn incoming(
-    Outbound { source, queue, priority_level, leadership, follows, written, bundles }: Outbound,
-) -> Incoming {
-    let message = |message: OutboundMessage| {
-        let Body::Inline(body) = message.body else { panic!("the body is not inline") };
-        IncomingMessage {
-            id: message.id,
-            properties: message.properties,
-            body: NewBody::Inline(body),
-            age: message.age,
-            deliver_in: message.deliver_in,
-            due_date: message.due_date,
-            order_key: message.order_key,
-            options: message.options,
-            class: message.class,
-            since_commit: message.since_commit,
-            path: message.path,
-            addressee: message.addressee,
-            topic: message.topic,
-            is_moved: message.is_moved,
-            orphan: message.orphan,
-            too_large: 0,
-            signature: Default::default(),
-        }
-    };
-    let bundle = |OutboundBundle { first, last, messages }| IncomingBundle {
-        first,
-        last,
-        messages: messages.into_iter().map(message).collect(),
-        denied: None,
-    };
-    let bundles = bundles.into_iter().map(bundle).collect();
-    Incoming { source, queue, priority_level, leadership, follows, written, bundles }
-}
-
 fn deliver(world: &mut World, user: UserId, incoming: Incoming) -> Taken {
     match world.get_as(user, Request::Remote(RemoteRequest::TakeIn(Box::new(incoming)))) {
         Ok(Response::Queue(leader::Response::Taken(taken))) => *taken,
@@ -144,8 +106,7 @@ fn forward(world: &mut World) -> u64 {
 
 #[test]
 fn p86_the_id_of_a_remote_does_not_open_its_queues_to_a_user() {
-    let mut world = World::new();
-    world.create("prices");
+    let mut world = World::with_queues(&["prices"]);
     add_plant(&mut world, None);
     connect(&mut world, PLANT);
     let eve = add(&mut world, "eve");
@@ -171,8 +132,7 @@ fn p86_the_id_of_a_remote_does_not_open_its_queues_to_a_user() {
 
 #[test]
 fn p86_a_removed_name_does_not_return_while_a_stopped_remote_has_found_its_source() {
-    let mut world = World::new();
-    world.create("prices");
+    let mut world = World::with_queues(&["prices"]);
     attach(&mut world, ADMINISTRATOR, "host7");
     assert_eq!(arrived(&mut world, ADMINISTRATOR, request(1)).properties.response_queue, Some(queue("answers@host7")));
     add_plant(&mut world, None);
@@ -188,8 +148,7 @@ fn p86_a_removed_name_does_not_return_while_a_stopped_remote_has_found_its_sourc
 
 #[test]
 fn p86_a_replaced_server_keeps_its_name_until_it_is_adopted() {
-    let mut world = World::new();
-    world.create("prices");
+    let mut world = World::with_queues(&["prices"]);
     add_plant(&mut world, None);
     connect(&mut world, Uuid::from_u128(19));
     world.get(Request::Remote(RemoteRequest::Retry { name: remote("plant") })).unwrap();
@@ -210,15 +169,7 @@ fn a_refusal_is_stored_with_its_reason() {
     let refusal = Refusal { reason: DeadLetterReason::QueueExceedMaximumSize, text: "full".to_owned() };
     let refused = vec![BundleRefused { bundle, refusal }];
     hear(&mut world, LinkEvent::Answered { through: Some(bundle), refused, gap: None, waits: None });
-    let peek = leader::Request::Peek {
-        queue: QueueName::dead_letter(),
-        after: None,
-        selector: None,
-        limit: 1,
-        body_bytes: 1,
-        held: false,
-    };
-    let Ok(leader::Response::Peeked(page)) = world.queues(peek) else { panic!("no page") };
+    let page = world.peek(QueueName::dead_letter(), 1, 1);
     assert_eq!(page[0].message.dead_letter.as_ref().unwrap().reason, DeadLetterReason::QueueExceedMaximumSize);
 }
 

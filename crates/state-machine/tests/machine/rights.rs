@@ -18,6 +18,7 @@ use handfast_state_machine::inspection::Inspection;
 use handfast_state_machine::{
     Approach, AuditRequest, OutboxRequest, Refusal, RemoteRequest, Request, Response, local_branch,
 };
+use handfast_test_requests::{begin_receive_request, peek_request};
 use uuid::Uuid;
 
 use crate::world::{World, message, queue, resource};
@@ -62,27 +63,14 @@ fn belongings(world: &mut World, owner: UserId) -> Things {
     world.now.0 += 1;
     let send = |body| leader::Request::Send { xid: None, producer: None, messages: vec![message("orders", body)] };
     world.get_as(owner, Request::Queue(send("bad"))).unwrap();
-    let begin = Request::BeginReceive {
-        timeout: Duration::from_secs(60),
-        queue: queue("orders"),
-        wait: WAIT,
-        passes_failed: false,
-        hold: false,
-    };
+    let begin = begin_receive_request(Duration::from_secs(60), queue("orders"), WAIT);
     let id = match world.get_as(owner, begin) {
         Ok(Response::Begun { id, .. }) => id,
         other => panic!("{other:?}"),
     };
     let blame = Some(Blame::Reject { error: "no".to_owned() });
     world.get_as(owner, Request::Rollback { id, blame }).unwrap();
-    let peek = leader::Request::Peek {
-        queue: QueueName::dead_letter(),
-        after: None,
-        selector: None,
-        limit: 1,
-        body_bytes: 9,
-        held: false,
-    };
+    let peek = peek_request(QueueName::dead_letter(), 1, 9);
     let letter = match world.queues(peek) {
         Ok(leader::Response::Peeked(page)) => page[0].message.id,
         other => panic!("{other:?}"),
@@ -258,7 +246,7 @@ const GIVEN: [&str; 3] = ["no", "yes", "no"];
 const ADMINISTRATORS: [&str; 3] = ["no", "no", "no"];
 
 fn peek(queue: QueueName) -> leader::Request {
-    leader::Request::Peek { queue, after: None, selector: None, limit: 10, body_bytes: 10, held: false }
+    peek_request(queue, 10, 10)
 }
 
 fn peek_next(queue: QueueName) -> leader::Request {
@@ -329,7 +317,7 @@ fn of_machine(things: &Things) -> Vec<Row> {
         (
             "begin-receive",
             Given::Queue(Rights::RECEIVE_MESSAGE),
-            Request::BeginReceive { timeout, queue: queue("orders"), wait: WAIT, passes_failed: false, hold: false },
+            begin_receive_request(timeout, queue("orders"), WAIT),
             Q_ONLY,
         ),
         (

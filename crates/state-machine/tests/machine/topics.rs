@@ -1,9 +1,11 @@
 //! Topics: the permissions of subscriptions, their limits, and the size of a distribution's entries.
 
+use std::time::Duration;
+
 use handfast_protocol::{Acknowledge, DeliveryOptions, Filter, Incarnation, Rights, Settings, SettingsInForce, UserId};
 use handfast_queue::leader::{self, SubscriptionChange, SubscriptionFilters, SubscriptionRequest};
 use handfast_queue::limits::{FILTERS_MAX, TOPIC_SUBSCRIPTIONS_MAX, TOPICS_PASSED_MAX};
-use handfast_state_machine::{Event, Refusal, Request, Response, SubscriptionState};
+use handfast_state_machine::{Refusal, Request, Response, SubscriptionState};
 
 use crate::rights::{add, grant};
 use crate::world::{World, message, queue};
@@ -41,9 +43,7 @@ pub fn distribute(world: &mut World) {
         queues.topics().iter().any(|topic| queues.queue(*topic).unwrap().messages > 0)
     };
     while has_messages(world) {
-        world.now.0 += 100;
-        world.step(Event::Tick);
-        world.settle();
+        world.pass(Duration::from_millis(100));
     }
     world.check();
 }
@@ -198,15 +198,7 @@ fn the_copy_of_a_request_is_correlated_with_the_original() {
     let sent = world.queues(leader::Request::Send { xid: None, producer: None, messages });
     let Ok(leader::Response::Sent { ids, .. }) = sent else { panic!("{sent:?}") };
     distribute(&mut world);
-    let peek = leader::Request::Peek {
-        queue: queue("mine"),
-        after: None,
-        selector: None,
-        limit: 2,
-        body_bytes: 1,
-        held: false,
-    };
-    let Ok(leader::Response::Peeked(copies)) = world.queues(peek) else { panic!("no page") };
+    let copies = world.peek(queue("mine"), 2, 1);
     assert_eq!(copies[0].message.properties.correlation_id, ids[0].to_string());
     assert!(copies[1].message.properties.correlation_id.is_empty());
 }
@@ -220,15 +212,7 @@ fn p1_a_restored_server_gives_no_message_and_no_copy_the_id_of_a_lost_one() {
     let ids = [world.crash(0), restored].map(|mut world| {
         world.send(None, "mine", "sent");
         publish(&mut world, "prices", "copied");
-        let peek = leader::Request::Peek {
-            queue: queue("mine"),
-            after: None,
-            selector: None,
-            limit: 9,
-            body_bytes: 0,
-            held: false,
-        };
-        let Ok(leader::Response::Peeked(page)) = world.queues(peek) else { panic!("no page") };
+        let page = world.peek(queue("mine"), 9, 0);
         Vec::from_iter(page.iter().map(|received| received.message.id))
     });
     assert_eq!(std::collections::BTreeSet::from_iter(ids.concat()).len(), 4, "{ids:?}");

@@ -11,13 +11,14 @@ use handfast_protocol::{
 };
 use handfast_queue::leader::{self, RequestRefused};
 use handfast_state_machine::{Approach, Attached, Refusal, Request, Response};
+use handfast_test_requests::{peek_request, receive_request};
 use uuid::Uuid;
 
 use crate::rights::{add, grant};
 use crate::world::{World, message, queue};
 
 fn receive(wait: Duration) -> Request {
-    Request::Queue(leader::Request::Receive { xid: None, queue: queue("orders"), wait, passes_failed: false })
+    Request::Queue(receive_request(None, queue("orders"), wait))
 }
 
 fn bodies(reply: Result<Response, Refusal>) -> Vec<String> {
@@ -32,8 +33,7 @@ fn bodies(reply: Result<Response, Refusal>) -> Vec<String> {
 /// Sixteen receives are waiting when their permission is revoked. None of them gets a message that arrives later.
 #[test]
 fn s6_revoking_a_permission_ends_waiting_receives() {
-    let mut world = World::new();
-    world.create("orders");
+    let mut world = World::with_queues(&["orders"]);
     let ann = add(&mut world, "ann");
     let remove = access::Request::Remove { name: UserName::new("ann").unwrap(), heir: None };
     for ends in [false, true] {
@@ -57,8 +57,7 @@ fn s6_revoking_a_permission_ends_waiting_receives() {
 
 #[test]
 fn s6_revoking_a_permission_ends_only_that_users_waiting_peeks() {
-    let mut world = World::new();
-    world.create("orders");
+    let mut world = World::with_queues(&["orders"]);
     let waiting = ["ann", "bob"].map(|name| {
         let user = add(&mut world, name);
         grant(&mut world, Some("orders"), name, Rights::PEEK_MESSAGE, Rights::NONE);
@@ -75,8 +74,7 @@ fn s6_revoking_a_permission_ends_only_that_users_waiting_peeks() {
 
 #[test]
 fn s7_a_queue_without_any_permission_appears_not_to_exist() {
-    let mut world = World::new();
-    world.create("orders");
+    let mut world = World::with_queues(&["orders"]);
     let ann = add(&mut world, "ann");
     let not_there = RequestRefused::QueueNotFound { name: queue("orders") };
     assert_eq!(world.get_as(ann, receive(Duration::ZERO)), Err(Refusal::Queue(not_there)));
@@ -145,8 +143,7 @@ fn s9_nobody_ends_a_branch_of_the_servers_own_coordinator() {
 /// administrator starts later (S11).
 #[test]
 fn s11_an_administrators_stream_is_not_taken_over() {
-    let mut world = World::new();
-    world.create("orders");
+    let mut world = World::with_queues(&["orders"]);
     let send = |sequence| {
         let producer = ProducerName::new("import").unwrap();
         let producer = Some(ProducerSequence { producer, epoch: 1, sequence, mark: 0 });
@@ -169,8 +166,7 @@ fn s11_an_administrators_stream_is_not_taken_over() {
 /// A pipelined send does not overtake an earlier refused one, even if the permission was granted in between (Q5).
 #[test]
 fn q5_a_late_grant_lets_no_message_overtake() {
-    let mut world = World::new();
-    world.create("orders");
+    let mut world = World::with_queues(&["orders"]);
     let ann = add(&mut world, "ann");
     let send = || Request::Queue(leader::Request::SendPipelined { line: 1, messages: vec![message("orders", "1")] });
     assert!(world.get_as(ann, send()).is_err());
@@ -181,8 +177,7 @@ fn q5_a_late_grant_lets_no_message_overtake() {
 /// Owners and permissions survive a restart. A queue from an earlier version belongs to the administrators.
 #[test]
 fn rights_are_as_durable_as_queues() {
-    let mut world = World::new();
-    world.create("old");
+    let mut world = World::with_queues(&["old"]);
     let ann = add(&mut world, "ann");
     let create = leader::Request::CreateQueue { name: queue("orders"), settings: Arc::default() };
     world.get_as(ann, Request::Queue(create)).unwrap();
@@ -229,22 +224,14 @@ fn s9_a_coordinator_belongs_to_the_first_user_who_attached_as_it() {
 /// A new queue with the same name gives no access to the dead letters of the deleted one.
 #[test]
 fn s12_dead_letters_keep_the_rights_of_their_queue() {
-    let mut world = World::new();
-    world.create("payroll");
+    let mut world = World::with_queues(&["payroll"]);
     let (ann, bob) = (add(&mut world, "ann"), add(&mut world, "bob"));
     grant(&mut world, Some("payroll"), "ann", Rights::PEEK_MESSAGE, Rights::NONE);
     world.now.0 += 1;
     world.send(None, "payroll", "secret");
     world.queues(leader::Request::Purge { name: queue("payroll"), to_dead_letter: true, within: None }).unwrap();
     let name = QueueName::dead_letter();
-    let peek = Request::Queue(leader::Request::Peek {
-        queue: name,
-        after: None,
-        selector: None,
-        limit: 9,
-        body_bytes: 9,
-        held: false,
-    });
+    let peek = Request::Queue(peek_request(name, 9, 9));
     assert_eq!(bodies(world.get_as(ann, peek.clone())), ["secret"]);
     assert_eq!(bodies(world.get_as(bob, peek.clone())), [""; 0]);
     world.queues(leader::Request::DeleteQueue { name: queue("payroll"), discard: true, journal: false }).unwrap();
@@ -258,21 +245,13 @@ fn s12_dead_letters_keep_the_rights_of_their_queue() {
 /// seen.
 #[test]
 fn s10_a_body_is_read_through_its_message() {
-    let mut world = World::new();
-    world.create("orders");
+    let mut world = World::with_queues(&["orders"]);
     let (ann, bob) = (add(&mut world, "ann"), add(&mut world, "bob"));
     grant(&mut world, Some("orders"), "ann", Rights::PEEK_MESSAGE, Rights::NONE);
     let large = "x".repeat(100_000);
     let send = leader::Request::Send { xid: None, producer: None, messages: vec![message("orders", &large)] };
     world.queues(send).unwrap();
-    let peek = leader::Request::Peek {
-        queue: queue("orders"),
-        after: None,
-        selector: None,
-        limit: 1,
-        body_bytes: 0,
-        held: false,
-    };
+    let peek = peek_request(queue("orders"), 1, 0);
     let body = match world.queues(peek.clone()) {
         Ok(leader::Response::Peeked(page)) => page[0].apart.unwrap().0,
         other => panic!("{other:?}"),
@@ -287,8 +266,7 @@ fn s10_a_body_is_read_through_its_message() {
 
 #[test]
 fn a_new_owner_never_has_the_permissions_that_are_withheld() {
-    let mut world = World::new();
-    world.create("orders");
+    let mut world = World::with_queues(&["orders"]);
     let ann = add(&mut world, "ann");
     let (owner, withheld) = (UserName::new("ann").unwrap(), Rights::WRITE_MESSAGE);
     world.get(Request::Access(access::Request::SetOwner { queue: queue("orders"), owner, withheld })).unwrap();

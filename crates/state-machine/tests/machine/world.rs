@@ -1,15 +1,18 @@
 //! A test harness: one node with an in-memory store, and a log whose entries the test commits explicitly.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use handfast_coordinator as coordinator;
 use handfast_coordinator::{CallFailed, CallId, Note, Resource, ResourceRequest, ResourceResponse};
 use handfast_protocol::{
-    AuditRecord, Caller, ConnectionId, GlobalId, Incarnation, PasswordPolicy, Properties, QueueName, RequestId,
-    ResourceKind, ResourceName, Timestamp, UserId,
+    AuditRecord, Caller, ConnectionId, GlobalId, Incarnation, QueueName, RequestId, ResourceKind, ResourceName,
+    Timestamp, UserId,
 };
-use handfast_queue::leader::{self, NewBody, NewMessage};
+use handfast_queue::leader::{self, NewMessage};
 use handfast_state_machine::{Action, Entry, Event, LinkAction, Node, Refusal, Request, Response, Sizes, local_branch};
 use handfast_store::MemStore;
+use handfast_test_requests::{new_message, new_resource, peek_request, receive_request};
 use uuid::Uuid;
 
 pub const CONNECTION: ConnectionId = ConnectionId(1);
@@ -44,15 +47,7 @@ pub fn queue(name: &str) -> QueueName {
 }
 
 pub fn resource(name: &str, kind: ResourceKind) -> Resource {
-    Resource {
-        name: ResourceName::new(name).unwrap(),
-        kind,
-        address: "somewhere".to_owned(),
-        id: Uuid::from_u128(99),
-        schema: String::new(),
-        foreign_keys: false,
-        passwords: PasswordPolicy::Bound,
-    }
+    new_resource(ResourceName::new(name).unwrap(), kind, "somewhere", 99)
 }
 
 impl World {
@@ -61,6 +56,13 @@ impl World {
         let mut world = World::over(MemStore::default(), Vec::new());
         world.lead();
         world.settle();
+        world
+    }
+
+    /// The same, with queues that have the default settings.
+    pub fn with_queues(names: &[&str]) -> World {
+        let mut world = World::new();
+        names.iter().for_each(|name| world.create(name));
         world
     }
 
@@ -213,6 +215,13 @@ impl World {
         while self.commit_one() {}
     }
 
+    /// Lets time pass, and commits what its timers propose.
+    pub fn pass(&mut self, time: Duration) {
+        self.now = self.now.after(time);
+        self.step(Event::Tick);
+        self.settle();
+    }
+
     pub fn send_request(&mut self, req: Request) -> RequestId {
         self.ask_on(CONNECTION, req)
     }
@@ -268,7 +277,7 @@ impl World {
     }
 
     pub fn begin(&mut self) -> GlobalId {
-        match self.coordinator(coordinator::Request::Begin { timeout: std::time::Duration::ZERO }) {
+        match self.coordinator(coordinator::Request::Begin { timeout: Duration::ZERO }) {
             Ok(coordinator::Response::Begun { id, .. }) => id,
             other => panic!("not begun: {other:?}"),
         }
@@ -282,23 +291,32 @@ impl World {
 
     /// The body of the next message, if there is one to be had now.
     pub fn receive(&mut self, id: Option<GlobalId>, name: &str) -> Option<String> {
-        let receive = leader::Request::Receive {
-            xid: id.map(local_branch),
-            queue: queue(name),
-            wait: std::time::Duration::ZERO,
-            passes_failed: false,
-        };
+        let receive = receive_request(id.map(local_branch), queue(name), Duration::ZERO);
         let request = self.send_request(Request::Queue(receive));
         self.settle();
-        self.now = Timestamp(self.now.0 + 1);
-        self.step(Event::Tick);
-        self.settle();
+        self.pass(Duration::from_millis(1));
         match self.response(request) {
             Some(Ok(Response::Queue(leader::Response::Received(received)))) => {
                 Some(String::from_utf8(received.message.body.to_vec()).unwrap())
             }
             Some(Ok(Response::Queue(leader::Response::NoMessage(_)))) => None,
             other => panic!("neither a message nor none: {other:?}"),
+        }
+    }
+
+    pub fn peek(&mut self, queue: QueueName, limit: usize, body_bytes: usize) -> Vec<leader::Received> {
+        match self.queues(peek_request(queue, limit, body_bytes)) {
+            Ok(leader::Response::Peeked(page)) => page,
+            other => panic!("no page: {other:?}"),
+        }
+    }
+
+    /// The first message of a queue, even if it is locked or delayed.
+    pub fn first_held(&mut self, name: &str) -> leader::Received {
+        let (queue, limit, body_bytes) = (queue(name), 1, 9);
+        match self.queues(leader::Request::Peek { queue, selector: None, after: None, limit, body_bytes, held: true }) {
+            Ok(leader::Response::Peeked(mut page)) => page.remove(0),
+            other => panic!("no page: {other:?}"),
         }
     }
 
@@ -353,15 +371,5 @@ fn index_of(position: &Bytes) -> usize {
 }
 
 pub fn message(name: &str, body: &str) -> NewMessage {
-    NewMessage {
-        queue: queue(name),
-        properties: Properties::default(),
-        body: NewBody::Inline(Bytes::copy_from_slice(body.as_bytes())),
-        deliver: None,
-        order_key: None,
-        options: None,
-        may_reply: false,
-        signature: Default::default(),
-        reserved_id: None,
-    }
+    new_message(queue(name), body.to_owned())
 }

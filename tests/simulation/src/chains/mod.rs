@@ -10,19 +10,19 @@ use std::time::Duration;
 
 use handfast_coordinator as coordinator;
 use handfast_protocol::{ConnectionId, GlobalId, Outcome, Resource, ResourceKind, Settings, Timestamp};
-use handfast_protocol::{PasswordPolicy, ResourceRequest, ResourceResponse};
+use handfast_protocol::{ResourceRequest, ResourceResponse};
 use handfast_queue::SettingsInForce;
 use handfast_queue::leader::{self, NewBody, NewMessage};
-use handfast_state_machine::{Action, Event, Request, Response};
+use handfast_state_machine::{Event, Request, Response};
+use handfast_test_requests::new_resource;
 use handfast_wal::disk::SplitMix64;
-use uuid::Uuid;
 
 use self::worker::Worker;
 use crate::database::OrderRow;
 use crate::delivery::Violation;
 use crate::features::message;
 use crate::frameworks::calls::Calls;
-use crate::frameworks::database::{Call, Database};
+use crate::frameworks::database::Database;
 use crate::limits::ABANDONED_MAX;
 use crate::member::Member;
 use crate::names;
@@ -119,7 +119,6 @@ impl World {
         let (now, mut random) = (Timestamp(1_000), SplitMix64::new(seed));
         let kinds = [ResourceKind::PostgresMarker, ResourceKind::MysqlMarker, ResourceKind::SqliteMarker];
         let (kind, order) = (kinds[(seed % 3) as usize], ORDERS[(seed % 4) as usize]);
-        let (name, id, address, schema) = (names::ledger(), Uuid::from_u128(1), String::new(), String::new());
         let mut world = World {
             server: if random.below(4) == 0 { Member::of_cluster(1, now, seed) } else { Member::new(1, now) },
             now,
@@ -131,15 +130,7 @@ impl World {
             has_faults: true,
             produced: 0,
             random,
-            resource: Resource {
-                name,
-                kind,
-                address,
-                id,
-                schema,
-                foreign_keys: false,
-                passwords: PasswordPolicy::Bound,
-            },
+            resource: new_resource(names::ledger(), kind, "", 1),
             database: Database::new(kind),
             is_down: false,
             // Receives in order promise that only to a lone consumer (Q31).
@@ -188,9 +179,7 @@ impl World {
     }
 
     fn operate(&mut self, request: Request) -> Response {
-        let request = self.server.send_request(self.now, OPERATOR, request);
-        while self.server.commit(self.now) {}
-        self.server.answer(request).expect("it does not wait").expect("it is not refused")
+        self.server.call(self.now, OPERATOR, request).expect("it does not wait").expect("it is not refused")
     }
 
     fn step(&mut self) {
@@ -255,16 +244,7 @@ impl World {
 
     /// Takes the server's calls and its responses to the workers.
     fn collect(&mut self) -> Result<(), Violation> {
-        for action in std::mem::take(&mut self.server.for_resources) {
-            match action {
-                Action::Call { call, request, .. } => self.calls.running.push(Call::new(call, request)),
-                Action::Barrier { barrier } => {
-                    while self.server.commit(self.now) {}
-                    self.server.step(self.now, Event::BarrierPassed { barrier });
-                }
-                _ => {}
-            }
-        }
+        self.calls.collect(&mut self.server, self.now);
         for (request, response) in std::mem::take(&mut self.server.responses) {
             let mut after = self.workers.iter_mut().find_map(|worker| worker.deliver(request, &response));
             match response {

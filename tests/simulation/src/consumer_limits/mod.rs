@@ -9,17 +9,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use handfast_coordinator as coordinator;
-use handfast_protocol::{
-    Bqual, ConnectionId, GlobalId, Gtrid, Properties, QueueName, RequestId, Settings, Timestamp, Xid,
-};
+use handfast_protocol::{Bqual, ConnectionId, GlobalId, Gtrid, Properties, RequestId, Settings, Timestamp, Xid};
 use handfast_queue::SettingsInForce;
 use handfast_queue::leader::{self, Batch, NewMessage};
 use handfast_state_machine::{Event, Request, Response, local_branch};
+use handfast_test_requests::receive_request;
 use handfast_wal::disk::SplitMix64;
 
 use crate::delivery::Violation;
 use crate::features::message;
 use crate::member::Member;
+use crate::names::orders;
 use crate::outages::require;
 use model::{Label, Model, Receive};
 
@@ -52,19 +52,13 @@ struct World {
     begun: u64,
 }
 
-fn orders() -> QueueName {
-    QueueName::new("orders").expect("it is a name")
-}
-
 impl World {
     fn below(&mut self, bound: usize) -> usize {
         self.random.below(bound as u64) as usize
     }
 
     fn call(&mut self, request: Request) -> Response {
-        let request = self.server.send_request(self.now, CONNECTION, request);
-        while self.server.commit(self.now) {}
-        self.server.answer(request).expect("only a receive waits").expect("the request is valid")
+        self.server.call(self.now, CONNECTION, request).expect("only a receive waits").expect("the request is valid")
     }
 
     fn call_queue(&mut self, request: leader::Request) {
@@ -112,7 +106,7 @@ impl World {
         let request = match (self.below(12), transaction) {
             (0, _) => {
                 receive.xid = None;
-                Request::Queue(leader::Request::Receive { xid: None, queue, wait, passes_failed: false })
+                Request::Queue(receive_request(None, queue, wait))
             }
             (1, _) if self.receives.values().all(|other| other.xid != receive.xid) => {
                 receive.is_by_position = true;
@@ -123,7 +117,7 @@ impl World {
             (2, Transaction::Local(after)) => {
                 Request::BeginAhead { after, transactions: 2, timeout: TIMEOUT, queue, batch, hold: false }
             }
-            (..5, _) => Request::Queue(leader::Request::Receive { xid: Some(xid), queue, wait, passes_failed: false }),
+            (..5, _) => Request::Queue(receive_request(Some(xid), queue, wait)),
             _ => {
                 receive.only = LABELS[self.below(LABELS.len())];
                 if self.model.is_keyed {

@@ -6,17 +6,17 @@
 use std::sync::{Mutex, MutexGuard};
 
 use async_trait::async_trait;
-use handfast_coordinator::{CallFailed, CallId, Identity, Resource, ResourceRequest, ResourceResponse};
+use handfast_coordinator::{CallFailed, CallId, Identity, ResourceRequest, ResourceResponse};
 use handfast_db::Driver;
 use handfast_db::conformance::{self, Case, Client, Written};
-use handfast_protocol::{
-    Bqual, CoordinatorId, GlobalId, Gtrid, Incarnation, Outcome, PasswordPolicy, ResourceKind, ResourceName, Xid,
-};
+use handfast_protocol::{Bqual, CoordinatorId, GlobalId, Gtrid, Incarnation, Outcome, ResourceKind, Xid};
+use handfast_test_requests::new_resource;
 use uuid::Uuid;
 
 use super::driver::BUSY;
 use super::image::Change;
 use super::{Completion, Connection, Database, OrderRow, Reply, Statement};
+use crate::names::ledger;
 use crate::payload;
 use crate::plan::Mutant;
 use crate::server::{Caller, ServerId};
@@ -70,17 +70,7 @@ impl World {
 
 impl Simulated {
     fn new(kind: ResourceKind) -> Simulated {
-        let (address, schema) = ("simulated".to_owned(), String::new());
-        let (name, resource_id) = (ledger(), Uuid::from_u128(0xD0));
-        let resource = Resource {
-            name,
-            kind,
-            address,
-            id: resource_id,
-            schema,
-            foreign_keys: false,
-            passwords: PasswordPolicy::Bound,
-        };
+        let resource = new_resource(ledger(), kind, "simulated", 0xD0);
         let database = Database { slots: SLOTS, ..Database::new(resource, IDENTITY, Mutant::None) };
         Simulated(Mutex::new(World { database, calls: 0, responses: Vec::new() }))
     }
@@ -231,10 +221,6 @@ impl Client for Simulated {
 /// The database answers COMMIT and PREPARE of a failed block without an error (P6).
 fn is_no_error(reply: Reply) -> bool {
     matches!(reply, Reply::Done | Reply::RolledBack)
-}
-
-fn ledger() -> ResourceName {
-    ResourceName::new("ledger").unwrap()
 }
 
 fn foreign(name: &str) -> Xid {

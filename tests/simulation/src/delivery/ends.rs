@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
-use handfast_protocol::{Bqual, ConnectionId, DeliveryOptions, Gtrid, Properties, QueueName, RemoteName};
+use handfast_protocol::{Bqual, ConnectionId, DeliveryOptions, Gtrid, QueueName, RemoteName};
 use handfast_protocol::{Settings, SettingsInForce, Timestamp, Xid};
-use handfast_queue::leader::{self, NewBody, NewMessage};
+use handfast_queue::leader::{self, NewMessage};
 use handfast_state_machine::{RemoteRequest, Request};
+use handfast_test_requests::new_message;
 use handfast_wal::disk::SplitMix64;
 
 use super::checks::{self, Sent};
@@ -41,18 +41,7 @@ pub(super) fn journal() -> Settings {
 }
 
 pub(crate) fn message(name: &str, number: u64) -> NewMessage {
-    let (properties, body) = (Properties::default(), NewBody::Inline(Bytes::from(number.to_be_bytes().to_vec())));
-    NewMessage {
-        queue: queue(name),
-        properties,
-        body,
-        deliver: None,
-        order_key: None,
-        options: None,
-        may_reply: false,
-        signature: Default::default(),
-        reserved_id: None,
-    }
+    new_message(queue(name), number.to_be_bytes().to_vec())
 }
 
 pub(crate) fn xid(number: u64) -> Xid {
@@ -181,9 +170,8 @@ impl Ends {
     }
 
     pub fn is_stopped(&mut self) -> bool {
-        let request = self.plant.send_request(self.now, ConnectionId(1), Request::Remote(RemoteRequest::List));
-        while self.plant.commit(self.now) {}
-        format!("{:?}", self.plant.answer(request)).contains("Stopped")
+        format!("{:?}", self.plant.call(self.now, ConnectionId(1), Request::Remote(RemoteRequest::List)))
+            .contains("Stopped")
     }
 
     /// An operator adopts the remote if delivery to it has stopped.

@@ -2,7 +2,7 @@
 
 use handfast_access as access;
 use handfast_coordinator::Identity;
-use handfast_protocol::{ConnectionId, CoordinatorId, Incarnation, UserId, UserName};
+use handfast_protocol::{CoordinatorId, Incarnation, UserId, UserName};
 use handfast_state_machine::{Approach, RemoteRequest, Request};
 use uuid::Uuid;
 
@@ -17,23 +17,18 @@ impl Ends {
         }
         let name = UserName::new("guest").expect("it is a name");
         let add = access::Request::Add { name: name.clone(), kind: access::Kind::User, groups: Vec::new(), key: None };
-        self.is_answered(UserId::ADMINISTRATOR, Request::Access(add));
+        self.berlin.accepts(UserId::ADMINISTRATOR, self.now, Request::Access(add));
         let guest = self.berlin.node.state().access.id_of(&name).expect("it was added");
         for id in [3, 1] {
             let coordinator_identity =
                 Identity { coordinator: CoordinatorId(Uuid::from_u128(id)), incarnation: Incarnation(9), epoch: 1 };
             let attach = RemoteRequest::Attach { coordinator_identity, approach: Approach::Adopt, name: Some(plant()) };
-            let answers = [attach, fetch(id, None)].map(|req| self.is_answered(guest, Request::Remote(req)));
+            let answers =
+                [attach, fetch(id, None)].map(|req| self.berlin.accepts(guest, self.now, Request::Remote(req)));
             hold(answers == [true, false], "A50", || {
                 format!("the attach and the fetch with the id {id}: {answers:?}")
             })?;
         }
         Ok(())
-    }
-
-    fn is_answered(&mut self, user: UserId, req: Request) -> bool {
-        let request = self.berlin.ask_as(user, self.now, ConnectionId(2), req);
-        while self.berlin.commit(self.now) {}
-        matches!(self.berlin.answer(request), Some(Ok(_)))
     }
 }

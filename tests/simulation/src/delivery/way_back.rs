@@ -11,6 +11,7 @@ use handfast_protocol::{
 use handfast_queue::leader::{self, NewMessage};
 use handfast_queue::{Blame, QueueId, StoredMessage};
 use handfast_state_machine::{Outbound, RemoteRequest, Request};
+use handfast_test_requests::receive_request;
 
 use super::Violation;
 use super::checks::{hold, number};
@@ -94,12 +95,7 @@ impl Ends {
     pub(crate) fn consume(&mut self) {
         let rejects = self.draw(2) == 0;
         let Some(way) = &mut self.way_back else { return };
-        let receive = |xid| leader::Request::Receive {
-            xid,
-            queue: queue("shipments"),
-            wait: Duration::ZERO,
-            passes_failed: false,
-        };
+        let receive = |xid| receive_request(xid, queue("shipments"), Duration::ZERO);
         if !rejects {
             self.berlin.queues(self.now, receive(None));
             return;

@@ -4,12 +4,12 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use handfast_protocol::{ConnectionId, RemoteName, RequestId};
-use handfast_queue::Body;
-use handfast_queue::leader::{self, Incoming, IncomingBundle, IncomingMessage, NewBody};
+use handfast_queue::leader::{self};
 use handfast_state_machine::{
-    Attached, Event, Fetched, LinkAction, LinkEvent, Outbound, OutboundBundle, OutboundMessage, Refusal, RemoteRequest,
-    RemoteResponse, Request, Response,
+    Attached, Event, Fetched, LinkAction, LinkEvent, Outbound, Refusal, RemoteRequest, RemoteResponse, Request,
+    Response,
 };
+use handfast_test_requests::incoming;
 use uuid::Uuid;
 
 use super::TwoServers;
@@ -216,46 +216,5 @@ fn result(response: Result<Response, Refusal>) -> LinkEvent {
         Ok(Response::Queue(leader::Response::Taken(taken))) => (*taken).into(),
         Ok(other) => unreachable!("no remote asks for {other:?}"),
         Err(refusal) => LinkEvent::Lost { problem: refusal.to_string() },
-    }
-}
-
-pub(crate) fn incoming(outbound: Outbound) -> Incoming {
-    let message = |message: OutboundMessage| {
-        let Body::Inline(bytes) = message.body else { unreachable!("all bodies are small here") };
-        let (id, properties, age) = (message.id, message.properties, message.age);
-        IncomingMessage {
-            id,
-            properties,
-            body: NewBody::Inline(bytes),
-            age,
-            deliver_in: message.deliver_in,
-            due_date: message.due_date,
-            order_key: message.order_key,
-            options: message.options,
-            class: message.class,
-            since_commit: message.since_commit,
-            path: message.path,
-            addressee: message.addressee,
-            topic: message.topic,
-            is_moved: message.is_moved,
-            orphan: message.orphan,
-            too_large: 0,
-            signature: Default::default(),
-        }
-    };
-    let bundle = |bundle: OutboundBundle| IncomingBundle {
-        denied: None,
-        first: bundle.first,
-        last: bundle.last,
-        messages: bundle.messages.into_iter().map(message).collect(),
-    };
-    Incoming {
-        source: outbound.source,
-        queue: outbound.queue,
-        priority_level: outbound.priority_level,
-        leadership: outbound.leadership,
-        follows: outbound.follows,
-        written: outbound.written,
-        bundles: outbound.bundles.into_iter().map(bundle).collect(),
     }
 }

@@ -12,6 +12,7 @@ use handfast_protocol::{GlobalId, PrepareVote, RequestId, Xid};
 use handfast_queue::Blame;
 use handfast_queue::leader::{self, RequestRefused};
 use handfast_state_machine::{Refusal, Request, Response, local_branch};
+use handfast_test_requests::receive_request;
 
 use super::sends::{durable, message};
 use super::world::{Client, OPERATOR, ORDERS, World, name};
@@ -287,12 +288,7 @@ fn refuse_after_prepare(world: &mut World) {
     for request in [
         durable(vec![message(name(ORDERS))]),
         leader::Request::Start { xid: xid.clone(), timeout: Duration::ZERO },
-        leader::Request::Receive {
-            xid: Some(xid.clone()),
-            queue: name(ORDERS),
-            wait: Duration::ZERO,
-            passes_failed: false,
-        },
+        receive_request(Some(xid.clone()), name(ORDERS), Duration::ZERO),
         leader::Request::End { xid: xid.clone() },
         leader::Request::Prepare { xid: xid.clone() },
         leader::Request::Rollback { xid, blame: Some(Blame::Unknown { error: "refused".to_owned() }) },

@@ -7,6 +7,7 @@ use handfast_checker::history::{EventKind, Fact, Op};
 use handfast_protocol::{Acknowledge, DeliveryOptions, MessageId, QueueName, RequestId, Settings, Xid};
 use handfast_queue::leader::{self, NewReply, Received};
 use handfast_state_machine::Request;
+use handfast_test_requests::receive_request;
 
 use super::sends::{keyed, message, number_of};
 use super::world::{Client, OPERATOR, USERS, World, create_queue, delete_queue, name, set_queue};
@@ -105,9 +106,7 @@ impl Replies {
         self.xid = world.new_xid();
         world.ask(self.responder, leader::Request::Start { xid: self.xid.clone(), timeout: Duration::from_hours(9) });
         let (xid, queue) = (Some(self.xid.clone()), name(REQUESTS));
-        match world
-            .ask(self.responder, leader::Request::Receive { xid, queue, wait: Duration::ZERO, passes_failed: false })
-        {
+        match world.ask(self.responder, receive_request(xid, queue, Duration::ZERO)) {
             Some(leader::Response::Received(request)) => {
                 let (queue, message) = (REQUESTS.to_owned(), Some(keyed(&request.message.properties.label)));
                 world.record("responder", EventKind::Ok(Op::Receive { transaction: None, queue, message }));

@@ -10,6 +10,7 @@ use handfast_checker::history::{EventKind, Fact, Message, Op};
 use handfast_protocol::{Properties, QueueName, RequestId};
 use handfast_queue::leader::{self, Deliver, NewBody, NewMessage};
 use handfast_state_machine::Request;
+use handfast_test_requests::new_message;
 
 use super::world::{Client, World};
 use super::{EXPRESS, Features, PARTIES, SIGNATURES, TIMES, signatures};
@@ -51,17 +52,7 @@ pub struct Sent {
 }
 
 pub fn message(queue: QueueName) -> NewMessage {
-    NewMessage {
-        queue,
-        properties: Properties::default(),
-        body: NewBody::Inline("x".into()),
-        deliver: None,
-        order_key: None,
-        options: None,
-        may_reply: false,
-        signature: Default::default(),
-        reserved_id: None,
-    }
+    new_message(queue, "x")
 }
 
 pub fn durable(messages: Vec<NewMessage>) -> leader::Request {

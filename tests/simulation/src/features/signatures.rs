@@ -9,6 +9,7 @@ use handfast_protocol::{EncodedKey, Nonce, SIGNATURE_HEADER, SignatureHeader};
 use handfast_queue::leader::{self, NewMessage, SubscriptionChange};
 use handfast_queue::{GroupId, SignatureCheck};
 use handfast_state_machine::Request;
+use handfast_test_requests::move_request;
 
 use super::sends::message;
 use super::topics::{change_of, filter};
@@ -82,16 +83,7 @@ impl Workload for Signatures {
             2 => return world.pass(100),
             3 | 4 => {
                 let (name, to) = (name(INBOX), name(CONTRACTS));
-                leader::Request::MoveQueue {
-                    name,
-                    to,
-                    count: None,
-                    since: None,
-                    before: None,
-                    received_by: None,
-                    discard_sends: false,
-                    within: None,
-                }
+                move_request(name, to, None)
             }
             5..=7 => leader::Request::Purge { name: name(world.pick(&PURGED)), to_dead_letter: true, within: None },
             8 | 9 => {

@@ -8,6 +8,7 @@ use handfast_protocol::{DeliveryOptions, MessageId, ProducerName, QueuePart, Req
 use handfast_queue::leader::{self, NewBody, NewMessage, RequestRefused};
 use handfast_queue::{Blame, QueueId, QueueRecord};
 use handfast_state_machine::{Refusal, Request, Response};
+use handfast_test_requests::receive_request;
 
 use super::sends::{durable, message, number_of};
 use super::world::{Client, OPERATOR, World, create_queue, name, set_queue};
@@ -58,7 +59,7 @@ fn once(id: String, message: NewMessage) -> leader::Request {
 }
 
 fn receive(xid: Option<Xid>) -> leader::Request {
-    leader::Request::Receive { xid, queue: name(REMINDERS), wait: Duration::ZERO, passes_failed: false }
+    receive_request(xid, name(REMINDERS), Duration::ZERO)
 }
 
 impl Timed {

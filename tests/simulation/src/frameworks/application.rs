@@ -9,6 +9,7 @@ use handfast_protocol::marker::Anchor;
 use handfast_protocol::{ConnectionId, CountedBlame, GlobalId, RequestId};
 use handfast_queue::{ClientId, leader};
 use handfast_state_machine::{Event, Refusal, Request, Response};
+use handfast_test_requests::begin_receive_request;
 
 use super::{Attempt, TIMEOUT, World, message, rows_of, sent_for};
 use crate::database::OrderRow;
@@ -159,13 +160,7 @@ impl World {
         }
         self.send_plainly(at);
         let request = match self.applications[at].receives {
-            true => Request::BeginReceive {
-                timeout: TIMEOUT,
-                queue: names::orders(),
-                wait: Duration::ZERO,
-                passes_failed: false,
-                hold: false,
-            },
+            true => begin_receive_request(TIMEOUT, names::orders(), Duration::ZERO),
             false => Request::Coordinator(coordinator::Request::Begin { timeout: TIMEOUT }),
         };
         self.request(at, Step::Beginning, request);

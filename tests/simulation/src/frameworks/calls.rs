@@ -2,7 +2,7 @@
 
 use handfast_coordinator::CallId;
 use handfast_protocol::{CallFailed, ResourceResponse, Timestamp};
-use handfast_state_machine::Event;
+use handfast_state_machine::{Action, Event};
 use handfast_wal::disk::SplitMix64;
 
 use super::database::Call;
@@ -17,6 +17,20 @@ pub struct Calls {
 }
 
 impl Calls {
+    /// Takes the server's calls, and lets its barriers pass.
+    pub fn collect(&mut self, server: &mut Member, now: Timestamp) {
+        for action in std::mem::take(&mut server.for_resources) {
+            match action {
+                Action::Call { call, request, .. } => self.running.push(Call::new(call, request)),
+                Action::Barrier { barrier } => {
+                    while server.commit(now) {}
+                    server.step(now, Event::BarrierPassed { barrier });
+                }
+                _ => {}
+            }
+        }
+    }
+
     pub fn complete(&mut self, at: usize, response: ResourceResponse) {
         self.responses.extend(self.running.remove(at).id.map(|call| (call, response)));
     }

@@ -7,6 +7,7 @@ use handfast_checker::history::{Fact, Row};
 use handfast_coordinator::{self as coordinator, EarlyMarker, Token, Votes};
 use handfast_protocol::{ConnectionId, CountedBlame, GlobalId, Outcome};
 use handfast_state_machine::{Event, Request, Response};
+use handfast_test_requests::begin_receive_request;
 
 use super::{ORDERS, Reached, TIMEOUT, World, audit, rows_of};
 use crate::delivery::Violation;
@@ -21,8 +22,7 @@ pub fn play(seed: u64) -> Result<Reached, Violation> {
     for _ in 0..ORDERS / 2 {
         let owner = world.connect();
         let (queue, wait) = (names::orders(), Duration::ZERO);
-        let begun = world
-            .ask(owner, Request::BeginReceive { timeout: TIMEOUT, queue, wait, passes_failed: false, hold: false });
+        let begun = world.ask(owner, begin_receive_request(TIMEOUT, queue, wait));
         let Some(Response::Begun { id, received, .. }) = begun else { break };
         let (resource, marker) = (names::ledger(), EarlyMarker::Joined);
         let enlist = coordinator::Request::EnlistEarly { id, dependent: 0, resource, marker, anchor: None };
@@ -54,9 +54,7 @@ pub fn play(seed: u64) -> Result<Reached, Violation> {
 impl World {
     /// `None` if the request is refused, or waits.
     fn ask(&mut self, connection: ConnectionId, request: Request) -> Option<Response> {
-        let request = self.server.send_request(self.now, connection, request);
-        while self.server.commit(self.now) {}
-        self.server.answer(request)?.ok()
+        self.server.call(self.now, connection, request)?.ok()
     }
 
     fn roll_back_from_outside(&mut self, owner: ConnectionId, id: GlobalId) {

@@ -16,17 +16,17 @@ use handfast_checker::check_history;
 use handfast_checker::history::{DeadLetter, EventKind, Fact, Finding, History, Message, Row};
 use handfast_coordinator::{self as coordinator, EarlyMarker, KnownOutcome};
 use handfast_protocol::marker::absence_row;
-use handfast_protocol::{ConnectionId, GlobalId, Properties, Resource, ResourceKind};
-use handfast_protocol::{PasswordPolicy, QueueName, ResourceRequest, Timestamp};
+use handfast_protocol::{ConnectionId, GlobalId, Properties, ResourceKind};
+use handfast_protocol::{QueueName, ResourceRequest, Timestamp};
 use handfast_queue::leader::{self, NewMessage};
 use handfast_queue::{SettingsInForce, StoredMessage};
-use handfast_state_machine::{Action, Event, Request, Response};
+use handfast_state_machine::{Event, Request, Response};
+use handfast_test_requests::new_resource;
 use handfast_wal::disk::SplitMix64;
-use uuid::Uuid;
 
 use self::application::Application;
 use self::calls::Calls;
-use self::database::{Call, Database};
+use self::database::Database;
 use crate::delivery::Violation;
 use crate::limits::ABANDONED_MAX;
 use crate::member::Member;
@@ -132,10 +132,7 @@ impl World {
             history: History::default(),
             reached: Reached::default(),
         };
-        let (id, address, schema) = (Uuid::from_u128(1), String::new(), String::new());
-        let name = names::ledger();
-        let resource =
-            Resource { name, kind, address, id, schema, foreign_keys: false, passwords: PasswordPolicy::Bound };
+        let resource = new_resource(names::ledger(), kind, "", 1);
         world.operate(Request::Coordinator(coordinator::Request::AddResource { resource }));
         for name in [names::orders(), names::shipments()] {
             let mut settings = SettingsInForce::default();
@@ -168,9 +165,7 @@ impl World {
     }
 
     fn operate(&mut self, request: Request) -> Response {
-        let request = self.server.send_request(self.now, OPERATOR, request);
-        while self.server.commit(self.now) {}
-        self.server.answer(request).expect("it does not wait").expect("it is not refused")
+        self.server.call(self.now, OPERATOR, request).expect("it does not wait").expect("it is not refused")
     }
 
     fn note(&mut self, process: &str, fact: Fact) {
@@ -243,16 +238,7 @@ impl World {
 
     /// Takes the server's calls and its responses to the applications.
     fn collect(&mut self) {
-        for action in std::mem::take(&mut self.server.for_resources) {
-            match action {
-                Action::Call { call, request, .. } => self.calls.running.push(Call::new(call, request)),
-                Action::Barrier { barrier } => {
-                    while self.server.commit(self.now) {}
-                    self.server.step(self.now, Event::BarrierPassed { barrier });
-                }
-                _ => {}
-            }
-        }
+        self.calls.collect(&mut self.server, self.now);
         for (request, response) in std::mem::take(&mut self.server.responses) {
             self.applications.iter_mut().for_each(|application| application.deliver(request, &response));
         }

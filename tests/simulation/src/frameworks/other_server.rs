@@ -9,6 +9,7 @@ use handfast_protocol::{AbortCause, Bqual, ConnectionId, CoordinatorId, CountedB
 use handfast_protocol::{Timestamp, Xid};
 use handfast_queue::{SettingsInForce, leader};
 use handfast_state_machine::{Event, Refusal, Request, Response};
+use handfast_test_requests::receive_request;
 use handfast_wal::disk::SplitMix64;
 use uuid::Uuid;
 
@@ -78,9 +79,7 @@ impl World {
     }
 
     fn request(&mut self, connection: ConnectionId, request: Request) -> Result<Response, Refusal> {
-        let request = self.server.send_request(self.now, connection, request);
-        while self.server.commit(self.now) {}
-        self.server.answer(request).expect("it does not wait")
+        self.server.call(self.now, connection, request).expect("it does not wait")
     }
 
     fn ask(&mut self, connection: ConnectionId, request: leader::Request) -> Response {
@@ -92,7 +91,7 @@ impl World {
         let (xid, connection) = (branch_of(id), ConnectionId(OPERATOR.0 + sequence));
         self.ask(connection, leader::Request::Start { xid: xid.clone(), timeout: TIMEOUT });
         let (queue, wait) = (names::orders(), Duration::ZERO);
-        let receive = leader::Request::Receive { xid: Some(xid.clone()), queue, wait, passes_failed: false };
+        let receive = receive_request(Some(xid.clone()), queue, wait);
         let Response::Queue(leader::Response::Received(received)) = self.ask(connection, receive) else {
             self.ask(connection, leader::Request::Rollback { xid, blame: None });
             return;

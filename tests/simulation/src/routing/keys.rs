@@ -7,10 +7,10 @@ use bytes::Bytes;
 use handfast_directory::{Document, Draft, Frame, PublicKeys};
 use handfast_protocol::{ConnectionId, EncodedKey};
 use handfast_state_machine::{EnvelopeTask, Opened, RemoteRequest, Request, Seal};
+use handfast_test_requests::incoming;
 
 use super::Machines;
 use super::servers::Server;
-use crate::delivery::wire::incoming;
 
 #[derive(Debug, Clone)]
 pub(super) struct Sealed {

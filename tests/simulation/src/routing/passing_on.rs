@@ -11,6 +11,7 @@ use handfast_queue::leader::{
     self, MoveTarget, NewMessage, NewReply, Received, SubscriptionChange, SubscriptionRequest,
 };
 use handfast_state_machine::{Request, Response};
+use handfast_test_requests::move_request;
 
 use super::Machines;
 use super::maps::Map;
@@ -95,16 +96,7 @@ fn locate(name: &str) -> (Server, &str) {
 }
 
 fn move_all(from: &str, to: &str) -> leader::Request {
-    leader::Request::MoveQueue {
-        name: queue(from),
-        to: queue(to),
-        count: None,
-        since: None,
-        before: None,
-        received_by: None,
-        discard_sends: false,
-        within: None,
-    }
+    move_request(queue(from), queue(to), None)
 }
 
 fn purge(name: &str) -> leader::Request {

@@ -7,6 +7,7 @@ use handfast_queue::leader::{self, ReplayRequest};
 use handfast_queue::orphans::Decision;
 use handfast_queue::replay::ReplayCommand;
 use handfast_state_machine::{Refusal, Request, Response};
+use handfast_test_requests::peek_request;
 
 use super::setup::queues;
 use super::{RunResult, World};
@@ -203,14 +204,7 @@ impl World {
     }
 
     fn peek(&mut self, queue: QueueName) -> Vec<leader::Received> {
-        let peek = leader::Request::Peek {
-            queue,
-            after: None,
-            selector: None,
-            limit: ALL,
-            body_bytes: BODY_BYTES,
-            held: false,
-        };
+        let peek = peek_request(queue, ALL, BODY_BYTES);
         let mut batch = match self.audit_request(ServerId::Queues, Request::Queue(peek)) {
             Ok(Response::Queue(leader::Response::Peeked(messages))) => Batch { messages },
             other => panic!("a queue of the scene can be peeked at: {other:?}"),

@@ -8,6 +8,7 @@ use handfast_checker::history::Finding;
 use handfast_protocol::{ConnectionId, UserId, UserName};
 use handfast_queue::leader;
 use handfast_state_machine::{Refusal, Request, Response};
+use handfast_test_requests::receive_request;
 
 use super::event::SimEvent;
 use super::setup::AUDITOR;
@@ -83,5 +84,5 @@ fn invite() -> access::Request {
 }
 
 fn receive() -> leader::Request {
-    leader::Request::Receive { xid: None, queue: names::orders(), wait: Duration::ZERO, passes_failed: false }
+    receive_request(None, names::orders(), Duration::ZERO)
 }

@@ -4,6 +4,7 @@ use handfast_checker::history::Fact;
 use handfast_protocol::{QueueName, Settings};
 use handfast_queue::leader;
 use handfast_state_machine::Request;
+use handfast_test_requests::move_request;
 
 use super::nemesis::Nemesis;
 use super::setup::{AUDITOR, queues};
@@ -94,16 +95,7 @@ impl World {
         if moves && self.steps.is_multiple_of(MOVES_EVERY) && self.has(&names::shipments()) {
             self.note(|| "      an operator moves the shipments aside".to_owned());
             let (name, to) = (names::shipments(), names::parked());
-            self.operator_request(leader::Request::MoveQueue {
-                name,
-                to,
-                count: None,
-                since: None,
-                before: None,
-                received_by: None,
-                discard_sends: false,
-                within: None,
-            });
+            self.operator_request(move_request(name, to, None));
         }
     }
 

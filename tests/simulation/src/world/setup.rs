@@ -5,17 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use handfast_checker::history::{EventKind, Expectations, Fact, Finding, History, Op};
 use handfast_coordinator::{self as coordinator, EarlyMarker, Identity, Resource};
-use handfast_protocol::{
-    ConnectionId, Order, PasswordPolicy, Properties, QueueName, ResourceKind, ResourceName, Timestamp,
-};
+use handfast_protocol::{ConnectionId, Order, Properties, QueueName, ResourceKind, ResourceName, Timestamp};
 use handfast_queue::SettingsInForce;
-use handfast_queue::leader::{self, NewBody, NewMessage};
+use handfast_queue::leader::{self, NewMessage};
 use handfast_state_machine::{Approach, Refusal, Request, Response};
+use handfast_test_requests::{new_message, new_resource};
 use handfast_wal::disk::SplitMix64;
-use uuid::Uuid;
 
 use super::event::SimEvent;
 use super::incidents::Incidents;
@@ -192,18 +189,7 @@ impl World {
         settings.quota_messages = Some(2);
         let create = leader::Request::CreateQueue { name: names::narrow(), settings: Arc::new(settings) };
         self.demand(ServerId::Queues, Request::Queue(create));
-        let body = NewBody::Inline(Bytes::from_static(b"note"));
-        let message = NewMessage {
-            queue: names::narrow(),
-            properties: Properties::default(),
-            body,
-            deliver: None,
-            order_key: None,
-            options: None,
-            may_reply: false,
-            signature: Default::default(),
-            reserved_id: None,
-        };
+        let message = new_message(names::narrow(), "note");
         let taken = [1, 2, 1].map(|count| {
             let req = leader::Request::SendPipelined { line: 1, messages: vec![message.clone(); count] };
             self.audit_request(ServerId::Queues, Request::Queue(req)).is_ok()
@@ -285,18 +271,8 @@ fn new_order(scenario: &Scenario, order: u32, expires: bool) -> NewMessage {
     if scenario.order() == Order::Correlation {
         properties.correlation_id = order_key.take().unwrap_or_default().into();
     }
-    let body = NewBody::Inline(Bytes::from(payload::body(order, scenario.is_poison(order), scenario.padding)));
-    NewMessage {
-        queue: names::orders(),
-        properties,
-        body,
-        deliver: None,
-        order_key,
-        options: None,
-        may_reply: false,
-        signature: Default::default(),
-        reserved_id: None,
-    }
+    let body = payload::body(order, scenario.is_poison(order), scenario.padding);
+    NewMessage { properties, order_key, ..new_message(names::orders(), body) }
 }
 
 /// The queues of every scenario, in the order in which messages go through them.
@@ -409,13 +385,5 @@ fn expectations(plan: &Plan) -> Expectations {
 }
 
 fn resource(name: ResourceName, kind: ResourceKind) -> Resource {
-    Resource {
-        name,
-        kind,
-        address: "simulated".to_owned(),
-        id: Uuid::from_u128(0xD0),
-        schema: String::new(),
-        foreign_keys: false,
-        passwords: PasswordPolicy::Bound,
-    }
+    new_resource(name, kind, "simulated", 0xD0)
 }

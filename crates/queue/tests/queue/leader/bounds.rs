@@ -13,6 +13,7 @@ use handfast_queue::leader::limits::{
 use handfast_queue::leader::{Action, Event, NewBody, NewMessage, Request, RequestRefused, Response};
 use handfast_queue::{Blame, Command};
 
+use super::world::new_message;
 use crate::leader::script::xid;
 use crate::leader::world::World;
 
@@ -56,19 +57,7 @@ impl Fixture {
     }
 
     fn send(&mut self, branch: Option<&str>, count: usize, size: usize) -> Vec<RequestResult> {
-        let body = NewBody::Inline(Bytes::from(vec![0; size]));
-        let message = NewMessage {
-            queue: orders(),
-            properties: Properties::default(),
-            body,
-            deliver: None,
-            order_key: None,
-            options: None,
-            may_reply: false,
-            signature: Default::default(),
-            reserved_id: None,
-        };
-        let messages = vec![message; count];
+        let messages = vec![new_message(orders(), vec![0; size]); count];
         self.send_request(Request::Send { xid: branch.map(xid), producer: None, messages })
     }
 
@@ -216,18 +205,7 @@ fn a_long_search_goes_on_in_the_next_tick() {
 fn expired_messages_at_the_head_are_removed_in_batches() {
     let mut fixture = Fixture::new();
     let properties = Properties { time_to_be_received: Some(Duration::from_millis(10)), ..Properties::default() };
-    let body = NewBody::Inline(Bytes::new());
-    let message = NewMessage {
-        queue: orders(),
-        properties,
-        body,
-        deliver: None,
-        order_key: None,
-        options: None,
-        may_reply: false,
-        signature: Default::default(),
-        reserved_id: None,
-    };
+    let message = NewMessage { properties, ..new_message(orders(), "") };
     fixture.send_request(Request::Send { xid: None, producer: None, messages: vec![message; 1_000] });
     fixture.send(None, 1, 8);
     fixture.apply_all();
@@ -323,18 +301,7 @@ fn a_refused_send_leaves_no_body() {
             rejected: false,
         });
         let [Ok(Response::Staged { body })] = answered[..] else { panic!("{answered:?}") };
-        let body = NewBody::Staged(body);
-        let message = NewMessage {
-            queue: nowhere.clone(),
-            properties: Properties::default(),
-            body,
-            deliver: None,
-            order_key: None,
-            options: None,
-            may_reply: false,
-            signature: Default::default(),
-            reserved_id: None,
-        };
+        let message = NewMessage { body: NewBody::Staged(body), ..new_message(nowhere.clone(), "") };
         let refused = fixture.send_request(Request::Send { xid, producer: None, messages: vec![message] });
         assert_eq!(refused, vec![Err(RequestRefused::QueueNotFound { name: nowhere.clone() })]);
         assert_eq!(fixture.world.manager.gauges().map(|gauge| (gauge.name, gauge.value))[3], ("staged_bodies", 0));

@@ -13,13 +13,14 @@ use handfast_protocol::{
     Caller, ConnectionId, MessageId, Order, Priority, Properties, QueueName, RequestId, Selector, Settings, Xid,
 };
 use handfast_queue::leader::{
-    Action, Batch, Deliver, Event, Manager, NewBody, NewMessage, Proposal, Received, Request, Response, Sizes,
+    Action, Batch, Deliver, Event, Manager, NewMessage, Proposal, Received, Request, Response, Sizes,
 };
 use handfast_queue::limits::{CACHED_FOLLOWERS_MAX, CACHED_KEYS_MAX, ORDER_LEVEL};
 use handfast_queue::{Blame, Command, Done, MessageKey, QueueId, Refused, SettingsInForce, StoredMessage, Work};
 use handfast_store::Overlay;
 use proptest::prelude::*;
 
+use super::world::new_message;
 use crate::leader::script::xid;
 use crate::leader::world::{MANAGER_ID, World};
 use crate::watched::Watched;
@@ -150,20 +151,15 @@ impl Oracle {
         match op {
             Op::Send { key, priority, is_red, lives, after } => {
                 let message = NewMessage {
-                    queue: orders(),
                     properties: Properties {
                         time_to_be_received: lives.map(Duration::from_millis),
                         priority: Priority::new(priority).unwrap(),
                         correlation_id: if is_red { "red" } else { "green" }.into(),
                         ..Properties::default()
                     },
-                    body: NewBody::Inline(b"body".as_slice().into()),
                     deliver: after.map(|after| Deliver::After(Duration::from_millis(after))),
                     order_key: key.map(|key| key.to_string()),
-                    options: None,
-                    may_reply: false,
-                    signature: Default::default(),
-                    reserved_id: None,
+                    ..new_message(orders(), "body")
                 };
                 self.request(Request::Send { xid: None, producer: None, messages: vec![message] });
             }

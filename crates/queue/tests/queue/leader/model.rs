@@ -14,10 +14,11 @@ use std::time::Duration;
 use handfast_protocol::{
     Caller, ConnectionId, MessageId, Priority, Properties, QueueName, RequestId, Settings, Timestamp, Xid,
 };
-use handfast_queue::leader::{Action, Event, NewBody, NewMessage, Received, Request, RequestRefused, Response};
+use handfast_queue::leader::{Action, Event, NewMessage, Received, Request, RequestRefused, Response};
 use handfast_queue::{Command, Done, Load, MessageKey, QueueId, SettingsInForce};
 use proptest::prelude::*;
 
+use super::world::new_message;
 use crate::leader::ops::{Op, QUEUES, XIDS, ops};
 use crate::leader::script::xid;
 use crate::leader::world::World;
@@ -389,17 +390,7 @@ fn message(queue: &str, priority: u8, lives: Option<u64>) -> NewMessage {
         time_to_be_received: lives.map(Duration::from_millis),
         ..Properties::default()
     };
-    NewMessage {
-        queue: name_of(queue),
-        properties,
-        body: NewBody::Inline(b"body".as_slice().into()),
-        deliver: None,
-        order_key: None,
-        options: None,
-        may_reply: false,
-        signature: Default::default(),
-        reserved_id: None,
-    }
+    NewMessage { properties, ..new_message(name_of(queue), "body") }
 }
 
 fn names(command: &Command, key: &MessageKey) -> bool {

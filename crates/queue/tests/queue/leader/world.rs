@@ -2,8 +2,9 @@
 
 use std::collections::VecDeque;
 
-use handfast_protocol::Timestamp;
-use handfast_queue::leader::{Action, Event, Manager, Proposal, Sizes};
+use bytes::Bytes;
+use handfast_protocol::{Properties, QueueName, Timestamp};
+use handfast_queue::leader::{Action, Event, Manager, NewBody, NewMessage, Proposal, Sizes};
 use handfast_queue::limits::ORDER_LEVEL;
 use handfast_queue::state::{Promoted, State};
 use handfast_queue::{Command, Done, Refused};
@@ -140,5 +141,19 @@ impl World {
         }
         self.manager.check_invariants().unwrap();
         self.state.check_invariants(&self.store).unwrap();
+    }
+}
+
+pub fn new_message(queue: QueueName, body: impl Into<Bytes>) -> NewMessage {
+    NewMessage {
+        queue,
+        properties: Properties::default(),
+        body: NewBody::Inline(body.into()),
+        deliver: None,
+        order_key: None,
+        options: None,
+        may_reply: false,
+        signature: Default::default(),
+        reserved_id: None,
     }
 }

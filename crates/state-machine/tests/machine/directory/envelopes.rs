@@ -82,10 +82,7 @@ impl Network {
     }
 
     fn peek(&mut self, host: &str, queue: QueueName) -> Vec<Received> {
-        let peek =
-            leader::Request::Peek { queue, after: None, selector: None, limit: 100, body_bytes: 100, held: false };
-        let Ok(leader::Response::Peeked(page)) = self.server(host).queues(peek) else { panic!("no page") };
-        page
+        self.server(host).peek(queue, 100, 100)
     }
 
     fn each<T>(&mut self, host: &str, queue: QueueName, of: impl Fn(Message) -> T) -> Vec<T> {

@@ -6,9 +6,9 @@ use handfast_protocol::EncodedKey;
 use handfast_queue::SignatureCheck;
 use handfast_queue::leader::{Incoming, IncomingMessage, NewBody};
 use handfast_state_machine::{Contents, EnvelopeTask, Header, HopFrame, Opened, RemoteRequest, Request, Seal};
+use handfast_test_requests::incoming;
 
 use super::Network;
-use crate::remotes::incoming;
 
 /// An envelope as it has left its source.
 #[derive(Debug, Clone)]

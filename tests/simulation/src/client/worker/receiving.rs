@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use handfast_queue::leader::{self, Received};
 use handfast_state_machine::Request;
+use handfast_test_requests::{begin_receive_request, receive_request};
 
 use super::Worker;
 use super::step::{Attempt, Step};
@@ -42,7 +43,7 @@ impl Worker {
         let (timeout, queue) = (self.job.timeout, self.job.from.clone());
         let request = match self.next_receive() {
             Some((batch, wait)) => Request::BeginReceiveMany { timeout, queue, wait, batch, hold: false },
-            None => Request::BeginReceive { timeout, queue, wait: CLIENT_WAIT, passes_failed: false, hold: false },
+            None => begin_receive_request(timeout, queue, CLIENT_WAIT),
         };
         self.actions.push(ClientAction::Request { server: ServerId::Queues, request });
     }
@@ -52,7 +53,7 @@ impl Worker {
         let (xid, queue) = (self.attempt().xid.clone(), self.job.from.clone());
         let request = match self.next_receive() {
             Some((batch, wait)) => leader::Request::ReceiveMany { xid, queue, wait, batch },
-            None => leader::Request::Receive { xid: Some(xid), queue, wait: CLIENT_WAIT, passes_failed: false },
+            None => receive_request(Some(xid), queue, CLIENT_WAIT),
         };
         self.request_queues(request);
     }
@@ -78,12 +79,7 @@ impl Worker {
             let (xid, queue) = (Some(xid.clone()), self.job.from.clone());
             self.attempt_mut().has_topped_up = true;
             self.step = Step::ToppingUp;
-            return self.request_queues(leader::Request::Receive {
-                xid,
-                queue,
-                wait: Duration::ZERO,
-                passes_failed: false,
-            });
+            return self.request_queues(receive_request(xid, queue, Duration::ZERO));
         }
         self.singles = self.singles.saturating_sub(1);
         self.work();

@@ -1,10 +1,10 @@
 //! A worker's steps from the start of a transaction to the commit request.
 
-use bytes::Bytes;
 use handfast_coordinator::{self as coordinator, EarlyMarker};
 use handfast_protocol::{Properties, ResourceKind};
-use handfast_queue::leader::{self, MoveTarget, NewBody, NewMessage, RequestRefused};
+use handfast_queue::leader::{self, MoveTarget, NewMessage, RequestRefused};
 use handfast_state_machine::{Refusal, Request, Response};
+use handfast_test_requests::new_message;
 
 use super::Worker;
 use super::step::{Attempt, Step};
@@ -193,20 +193,14 @@ impl Worker {
             let invoice = self.job.sends_invoices.then(|| payload::invoice(&shipment));
             let correlation_id = &order.message.properties.correlation_id;
             messages.extend(std::iter::once(shipment).chain(invoice).map(|body| NewMessage {
-                queue: self.job.to.clone(),
                 // The label tells the checker which transaction sent the message.
                 properties: Properties {
                     label: id.to_string(),
                     correlation_id: correlation_id.clone(),
                     ..Properties::default()
                 },
-                body: NewBody::Inline(Bytes::from(body)),
-                deliver: None,
                 order_key: order.order_key.clone(),
-                options: None,
-                may_reply: false,
-                signature: Default::default(),
-                reserved_id: None,
+                ..new_message(self.job.to.clone(), body)
             }));
         }
         messages
