@@ -2,25 +2,27 @@
 
 use handfast_protocol::ResourceKind;
 
-use super::keyword::{Keyword, KeywordEntry};
+use super::keyword::keywords;
 
-/// A commit mode; see docs/concepts/commit-modes.md.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum CommitMode {
-    /// Only queues of one queue manager, and no database.
-    Local,
-    /// A PostgreSQL database decides as last resource.
-    MarkerPostgres,
-    /// A SQLite file on the server's host decides as last resource.
-    MarkerSqlite,
-    /// A MariaDB database decides as last resource.
-    MarkerMysql,
-    /// A PostgreSQL database prepares. The decision and the queues' work are one entry of the log.
-    TwoPhase,
-    /// With a standalone coordinator: the queue manager is a participant, and a PostgreSQL database decides.
-    StandaloneMarker,
-    /// With a standalone coordinator: the queue manager and a PostgreSQL database both prepare.
-    StandaloneTwoPhase,
+keywords! {
+    /// A commit mode; see docs/concepts/commit-modes.md.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+    pub enum CommitMode {
+        /// Only queues of one queue manager, and no database.
+        Local = "local",
+        /// A PostgreSQL database decides as last resource.
+        MarkerPostgres = "marker-postgres",
+        /// A SQLite file on the server's host decides as last resource.
+        MarkerSqlite = "marker-sqlite",
+        /// A MariaDB database decides as last resource.
+        MarkerMysql = "marker-mysql",
+        /// A PostgreSQL database prepares. The decision and the queues' work are one entry of the log.
+        TwoPhase = "two-phase",
+        /// With a standalone coordinator: the queue manager is a participant, and a PostgreSQL database decides.
+        StandaloneMarker = "standalone-marker",
+        /// With a standalone coordinator: the queue manager and a PostgreSQL database both prepare.
+        StandaloneTwoPhase = "standalone-two-phase",
+    }
 }
 
 impl CommitMode {
@@ -45,16 +47,4 @@ impl CommitMode {
             | CommitMode::TwoPhase => false,
         }
     }
-}
-
-impl Keyword for CommitMode {
-    const KEYWORDS: &'static [KeywordEntry<CommitMode>] = &[
-        ("local", CommitMode::Local),
-        ("marker-postgres", CommitMode::MarkerPostgres),
-        ("marker-sqlite", CommitMode::MarkerSqlite),
-        ("marker-mysql", CommitMode::MarkerMysql),
-        ("two-phase", CommitMode::TwoPhase),
-        ("standalone-marker", CommitMode::StandaloneMarker),
-        ("standalone-two-phase", CommitMode::StandaloneTwoPhase),
-    ];
 }

@@ -2,7 +2,7 @@
 //! it recovers.
 
 use super::incident::Incident;
-use super::keyword::{Keyword, KeywordEntry};
+use super::keyword::{Keyword, KeywordEntry, keywords};
 
 /// The member that is hit by a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,43 +34,45 @@ pub enum Victim {
     Incident(Incident),
 }
 
-/// The way in which the victim ends, and the unsynced writes that its disk keeps.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum FailureMode {
-    /// The process is killed. Its page cache survives.
-    Kill,
-    /// Power is lost, and with it all unsynced writes.
-    Nothing,
-    /// Power is lost, but all unsynced writes survive.
-    Everything,
-    /// Power is lost, and the first half of the unsynced writes survives.
-    Half,
-    /// Power is lost. All unsynced writes survive except the last one, of which only the beginning does.
-    Torn,
-    /// Power is lost. Each unsynced sector survives or not, at random.
-    Sectors,
-    /// The victim and its connections are paused. A database is killed instead, also when its host pauses.
-    Pause,
-    /// The next sync of the victim's log fails, and the disk loses the writes that it should have made durable. The server then
-    /// ends by itself (D12).
-    SyncError,
-    /// The next write of the victim's log writes only a few bytes and fails. The server then ends by itself (D12).
-    ShortWrite,
-    /// The next write of the victim's log fails without any effect. The server then ends by itself (D12).
-    WriteError,
-    /// The target's disk is full. The server exits when its log needs more space, and restarts after space has been
-    /// freed.
-    DiskFull,
-    /// The victim is killed, and a read fails during its next start. It is then started once more, because a failed read does not
-    /// mean a damaged log (P28).
-    ReadError,
-    /// A server loses its leadership and is re-elected (P2). Its unwritten proposals reach the log before the new epoch
-    /// if it recovers at once, and long after otherwise. Other victims are killed instead.
-    ///
-    /// In a cluster that recovers at once, the leader ends its epoch and begins another: now if messages arrive (P60),
-    /// and otherwise when its next proposal is refused (P61). In a cluster that recovers later, another member is
-    /// elected, and the old leader goes on until it learns of that.
-    Deposed,
+keywords! {
+    /// The way in which the victim ends, and the unsynced writes that its disk keeps.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+    pub enum FailureMode {
+        /// The process is killed. Its page cache survives.
+        Kill = "kill",
+        /// Power is lost, and with it all unsynced writes.
+        Nothing = "nothing",
+        /// Power is lost, but all unsynced writes survive.
+        Everything = "everything",
+        /// Power is lost, and the first half of the unsynced writes survives.
+        Half = "half",
+        /// Power is lost. All unsynced writes survive except the last one, of which only the beginning does.
+        Torn = "torn",
+        /// Power is lost. Each unsynced sector survives or not, at random.
+        Sectors = "sectors",
+        /// The victim and its connections are paused. A database is killed instead, also when its host pauses.
+        Pause = "pause",
+        /// The next sync of the victim's log fails, and the disk loses the writes that it should have made durable. The
+        /// server then ends by itself (D12).
+        SyncError = "sync-error",
+        /// The next write of the victim's log writes only a few bytes and fails. The server then ends by itself (D12).
+        ShortWrite = "short-write",
+        /// The next write of the victim's log fails without any effect. The server then ends by itself (D12).
+        WriteError = "write-error",
+        /// The target's disk is full. The server exits when its log needs more space, and restarts after space has been
+        /// freed.
+        DiskFull = "disk-full",
+        /// The victim is killed, and a read fails during its next start. It is then started once more, because a failed
+        /// read does not mean a damaged log (P28).
+        ReadError = "read-error",
+        /// A server loses its leadership and is re-elected (P2). Its unwritten proposals reach the log before the new
+        /// epoch if it recovers at once, and long after otherwise. Other victims are killed instead.
+        ///
+        /// In a cluster that recovers at once, the leader ends its epoch and begins another: now if messages arrive
+        /// (P60), and otherwise when its next proposal is refused (P61). In a cluster that recovers later, another
+        /// member is elected, and the old leader goes on until it learns of that.
+        Deposed = "deposed",
+    }
 }
 
 /// What happens to messages in flight to and from the victim.
@@ -147,24 +149,6 @@ impl Keyword for Victim {
         ("restore", Victim::Incident(Incident::Restore)),
         ("promotion", Victim::Incident(Incident::Promotion)),
         ("site-away", Victim::Incident(Incident::SiteAway)),
-    ];
-}
-
-impl Keyword for FailureMode {
-    const KEYWORDS: &'static [KeywordEntry<FailureMode>] = &[
-        ("kill", FailureMode::Kill),
-        ("nothing", FailureMode::Nothing),
-        ("everything", FailureMode::Everything),
-        ("half", FailureMode::Half),
-        ("torn", FailureMode::Torn),
-        ("sectors", FailureMode::Sectors),
-        ("pause", FailureMode::Pause),
-        ("sync-error", FailureMode::SyncError),
-        ("short-write", FailureMode::ShortWrite),
-        ("write-error", FailureMode::WriteError),
-        ("disk-full", FailureMode::DiskFull),
-        ("read-error", FailureMode::ReadError),
-        ("deposed", FailureMode::Deposed),
     ];
 }
 

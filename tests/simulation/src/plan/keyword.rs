@@ -20,3 +20,19 @@ pub trait Keyword: Copy + PartialEq + 'static {
         Self::KEYWORDS.iter().map(|(_, choice)| *choice)
     }
 }
+
+/// Declares an enum and its [`Keyword`] table, from variants that are written as `Variant = "word"`.
+macro_rules! keywords {
+    (
+        $(#[$attribute:meta])*
+        pub enum $name:ident { $($(#[$doc:meta])* $variant:ident $(($field:ty))? $(= $word:literal)?,)+ }
+    ) => {
+        $(#[$attribute])*
+        pub enum $name { $($(#[$doc])* $variant $(($field))?,)+ }
+
+        impl $crate::plan::Keyword for $name {
+            const KEYWORDS: &'static [(&'static str, $name)] = &[$($(($word, $name::$variant),)?)+];
+        }
+    };
+}
+pub(crate) use keywords;

@@ -13,6 +13,7 @@ pub use commit_mode::CommitMode;
 pub use fault::{FAILURE_GROUPS, FailureMode, InjectedFault, Messages, Moment, Recovery, Victim};
 pub use incident::Incident;
 pub use keyword::Keyword;
+pub(crate) use keyword::keywords;
 pub use mutant::Mutant;
 pub use scenario::{RandomFaults, Scenario};
 pub use sizes::Sizes;

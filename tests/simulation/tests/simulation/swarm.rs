@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use handfast_checker::check_history;
+use handfast_simulation::plan::Keyword;
 use handfast_simulation::probes::{Probe, Probes};
 use handfast_simulation::swarm::{self, Swarm};
 use handfast_simulation::trial::try_plan;
@@ -36,7 +37,7 @@ fn random_seeds_pass() {
         all.add(&probes);
         all.add(&of_clusters);
         all.add(&of_incidents);
-        never = Probe::ALL.into_iter().filter(|(probe, _)| all[*probe] == 0).map(|(_, what)| what).collect();
+        never = Probe::all().filter(|probe| all[*probe] == 0).map(Probe::keyword).collect();
         if never.is_empty() && messages >= (round + 1) * seeds * MESSAGES {
             return;
         }
