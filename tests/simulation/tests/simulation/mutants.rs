@@ -2,7 +2,7 @@
 //!
 //! `cargo test -p handfast-simulation --features mutants --test simulation mutants::`
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
@@ -147,194 +147,14 @@ const IN_INCIDENTS: [(&str, &str); 19] = [
     ("releases-at-epoch-end", "panicked: P24"),
 ];
 
-/// These mutants are covered by `chains.rs`, `cluster.rs`, `delivery.rs`, `features.rs`, `frameworks.rs`, `outages.rs`,
-/// `routing.rs`, `selectors.rs`, `consumer_limits.rs`, `groups.rs`, `catches.rs`, `default_order.rs` and `impostors.rs`.
-const OF_OTHERS: &[&str] = &[
-    "prepares-unchecked",
-    "believes-rollback",
-    "concludes-unflushed",
-    "concludes-out-of-order",
-    "returns-while-open",
-    "returns-stored",
-    "returns-before-insert",
-    "forgets-locks",
-    "responds-before-locks",
-    "clears-marker-of-locks",
-    "returns-before-owner",
-    "returns-without-coordinator",
-    "returns-despite-scans",
-    "ignores-absence-row",
-    "ignores-anchor",
-    "reads-past-other-chain",
-    "grows-after-rollback",
-    "commits-out-of-turn",
-    "concludes-chain-unordered",
-    "forgets-chains",
-    "waits-for-commits",
-    "infers-rollback",
-    "blames-followers",
-    "never-recalls",
-    "commits-before-go",
-    "starts-in-doubt",
-    "skips-failure",
-    "rolls-back-in-doubt",
-    "fences-only-head",
-    "forgives-prepared",
-    "forgives-lost-association",
-    "overtakes-command",
-    "commits-unfinished",
-    "reuses-tokens",
-    "forgives-passed-tokens",
-    "presumes-abort-after-restore",
-    "trusts-epoch-numbers",
-    "confirms-unknown-commits",
-    "forgives-vetoes",
-    "withholds-blame",
-    "pins-addresses",
-    "express-ignores-delete",
-    "express-ignores-removal",
-    "express-while-stopping",
-    "ignores-earlier-watermark",
-    "clears-unverified",
-    "reports-prepared-as-lost",
-    "trusts-later-watermark",
-    "replays-kept-commits",
-    "replays-outdated-report",
-    "keeps-no-default-journal",
-    "trims-lost-messages",
-    "replays-behind-backlog",
-    "replays-past-uncommitted",
-    "delivers-orphans",
-    "holds-after-replay",
-    "assumes-same-sends",
-    "appends-behind-repeats",
-    "forgets-repetitions",
-    "holds-returned-rows",
-    "replays-past-orphans",
-    "overtakes-committed",
-    "passes-by-earlier-check",
-    "overtakes-batch",
-    "drains-as-anyone",
-    "redirects-outbox",
-    "trusts-row-header",
-    "forgets-sent-rows",
-    "remembers-unsent-rows",
-    "drains-unverified",
-    "forgets-table-rows",
-    "sends-rows-unverified",
-    "drains-beyond-rows",
-    "refuses-late-replies",
-    "drops-undeliverable-replies",
-    "replies-anywhere",
-    "copies-keep-id",
-    "distributes-all-at-once",
-    "distributes-in-two",
-    "drops-refused-copies",
-    "moves-unwanted",
-    "ignores-extent",
-    "copies-older-messages",
-    "reroutes-without-backlog",
-    "adopts-without-subscriptions",
-    "checks-no-positions",
-    "configures-in-parts",
-    "configures-on-stale-state",
-    "ignores-revision",
-    "identifies-by-name",
-    "admits-without-group",
-    "believes-older-tokens",
-    "shares-groups-among-tokens",
-    "gives-keys-to-accounts",
-    "takes-revoked-keys",
-    "restores-bindings",
-    "reports-unapplied",
-    "sessions-end-first",
-    "ignores-standbys",
-    "ends-for-anybody",
-    "gives-outgoing-to-sender",
-    "ignores-unknown-causes",
-    "counts-in-outages",
-    "dead-letters-unprobed",
-    "passes-no-outage",
-    "passes-in-strict-order",
-    "counts-unseen-outages",
-    "blocks-silently",
-    "redelivers-together",
-    "returns-while-running",
-    "passes-in-restart",
-    "passes-postponed",
-    "ignores-strict-order",
-    "passes-returning",
-    "sets-aside-in-order",
-    "selects-once",
-    "ends-search-early",
-    "selects-past-delayed",
-    "batches-past-rate",
-    "sets-no-rate-timer",
-    "counts-no-prepared",
-    "keys-pass-limits",
-    "selectors-pass-limits",
-    "dead-letters-batch",
-    "reassigns-reserved-ids",
-    "accepts-any-id",
-    "sends-in-replay",
-    "batches-replayed",
-    "discards-in-any-queue",
-    "journals-discarding",
-    "expires-in-flight",
-    "numbers-without-leadership",
-    "leaves-uncleared",
-    "arrives-in-two",
-    "takes-gaps",
-    "takes-delivered-for-new",
-    "forgets-refusals",
-    "splits-bundles",
-    "acknowledges-in-two",
-    "acknowledges-acknowledgments",
-    "expires-half-bundle",
-    "refuses-late-repetition",
-    "trusts-source-name",
-    "fetches-anywhere",
-    "trusts-routers",
-    "takes-older-documents",
-    "takes-back-routed",
-    "trusts-unsigned-answers",
-    "judges-last-hop",
-    "takes-old-envelopes",
-    "enters-unchecked-queue",
-    "delivers-cancelled",
-    "remembers-refusals",
-    "compares-only-at-send",
-    "drops-different-sends",
-    "remembers-rollbacks",
-    "keeps-staged-sends",
-    "trusts-leaders-clock",
-    "follows-clock-jump",
-    "forgets-clock-at-restart",
-    "ignores-clock-repair",
-    "schedules-by-log-ahead",
-    "drops-rejected-sends",
-    "admits-any-key",
-    "admits-other-queues",
-    "moves-into-signed",
-    "authorizes-first-sender",
-    "authorizes-forwarder",
-    "lets-subscribers-remove",
-    "keeps-remote-subscriptions",
-    "drops-withheld-copies",
-    "keeps-dead-letter-setting",
-    "ignores-keys-by-default",
-    "ranks-by-priority",
-    "forwards-key-by-priority",
-    "ignores-key-locks",
-    "returns-letter-last",
-    "unblocks-again",
-    "all-await-failed",
-];
+/// The line of a mutant that the main simulation detects.
+fn line_of(mutant: Mutant) -> Option<&'static (&'static str, &'static str)> {
+    EXPECTED.iter().chain(&IN_CLUSTERS).chain(&IN_INCIDENTS).find(|(name, _)| *name == mutant.name())
+}
 
 /// Returns a plan that detects the mutant for the expected reason.
 fn detect(mutant: Mutant) -> Option<Plan> {
-    let mut lines = EXPECTED.iter().chain(&IN_CLUSTERS).chain(&IN_INCIDENTS);
-    let line @ (name, expected) = lines.find(|(name, _)| *name == mutant.name()).expect("each mistake has its line");
+    let line @ (name, expected) = line_of(mutant).expect("the mutant has a line");
     let plan_of = match line {
         _ if IN_CLUSTERS.contains(line) => swarm::cluster,
         _ if IN_INCIDENTS.contains(line) => swarm::incidents,
@@ -377,7 +197,7 @@ fn detect(mutant: Mutant) -> Option<Plan> {
 #[cfg_attr(not(feature = "mutants"), ignore = "needs --features mutants")]
 fn every_mutant_is_detected_for_the_expected_reason() {
     let (mut plans, mut missed) = (BTreeMap::new(), Vec::new());
-    for mutant in Mutant::every().filter(|mutant| !OF_OTHERS.contains(&mutant.name())) {
+    for mutant in Mutant::every().filter(|mutant| line_of(*mutant).is_some()) {
         match detect(mutant) {
             Some(plan) => drop(plans.insert(mutant.name(), format!("{plan}\n"))),
             None => missed.push(mutant),
@@ -387,6 +207,20 @@ fn every_mutant_is_detected_for_the_expected_reason() {
     if std::env::var_os("UPDATE").is_some() {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/simulation/mutant_plans.txt");
         std::fs::write(path, plans.into_values().collect::<String>()).unwrap();
+    }
+}
+
+/// The smaller simulations detect the mutants that have no line here, and name them by keyword or by variant.
+#[test]
+fn every_other_mutant_is_named_by_another_test() {
+    let files = std::fs::read_dir("tests/simulation").unwrap().map(|entry| entry.unwrap().path());
+    let lists = ["mutants.rs", "mutant_plans.txt", "rules.rs"];
+    let tests = files.filter(|file| file.is_file() && !lists.iter().any(|list| file.ends_with(list)));
+    let text: String = tests.map(|file| std::fs::read_to_string(file).unwrap()).collect();
+    let words = BTreeSet::from_iter(text.split(|sign: char| !sign.is_alphanumeric() && sign != '-'));
+    for mutant in Mutant::every().filter(|mutant| line_of(*mutant).is_none()) {
+        let variant = if let Mutant::Core(core) = mutant { format!("{core:?}") } else { format!("{mutant:?}") };
+        assert!(words.contains(mutant.name()) || words.contains(variant.as_str()), "no test detects {variant}");
     }
 }
 
