@@ -4,7 +4,9 @@
 use std::time::Instant;
 
 use handfast_model::{Configuration, Protocol, configurations};
-use stateright::{Checker, Expectation, Model};
+use stateright::{Checker, Model};
+
+use crate::exploration::assert_properties;
 
 /// The number of hardware threads on the smallest host that runs this test.
 const THREADS: usize = 2;
@@ -52,15 +54,7 @@ fn explore(configuration: Configuration) -> usize {
     let checker = Protocol::new(configuration).checker().threads(THREADS).spawn_bfs().join();
     let states = checker.unique_state_count();
     println!("{:<26}{states:>9} states {:>6.1} s", configuration.name, began.elapsed().as_secs_f64());
-    let discoveries = checker.discoveries();
-    for property in checker.model().properties() {
-        match (property.expectation, discoveries.get(property.name)) {
-            (Expectation::Always, Some(path)) => panic!("not so: {}\n{path}", property.name),
-            (Expectation::Sometimes, None) => panic!("never reached: {}", property.name),
-            (Expectation::Always, None) | (Expectation::Sometimes, Some(_)) => {}
-            (Expectation::Eventually, _) => unreachable!("no property is of that kind"),
-        }
-    }
+    assert_properties(&checker, configuration.name);
     assert!(checker.is_done());
     states
 }

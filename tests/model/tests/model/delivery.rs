@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use handfast_model::delivery::configurations::{ALL, LARGE, LATE_QUEUE};
 use handfast_model::delivery::properties::ALWAYS;
 use handfast_model::delivery::{Delivery, DeliveryConfiguration, DeliveryMutant, mutant};
-use stateright::{Checker, HasDiscoveries, Model};
+use stateright::{Checker, Model};
 
 use crate::exploration;
 
@@ -42,11 +42,7 @@ fn stuck(delivery: &Delivery) -> usize {
 #[test]
 fn every_harmful_mutant_is_found_by_its_property() {
     for (mutants, configuration, expected) in mutant::HARMFUL {
-        let found_expected = HasDiscoveries::AnyOf(BTreeSet::from([expected]));
-        let checker = Delivery { configuration, mutants }.checker().finish_when(found_expected).spawn_bfs().join();
-        let steps = checker.discovery(expected).map(|path| path.into_actions());
-        println!("{mutants:?}: \"{expected}\" after {steps:?}");
-        assert!(steps.is_some(), "{mutants:?} is not found where {}", configuration.name);
+        exploration::assert_violates(Delivery { configuration, mutants }, expected, (mutants, configuration.name));
     }
 }
 

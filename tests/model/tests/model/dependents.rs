@@ -1,9 +1,8 @@
 //! Explores every state of a transaction in three processes, with and without its mutants.
 
 use handfast_model::dependents::{Dependents, DependentsMutant, WHOLE};
-use stateright::{Checker, Model};
 
-use crate::exploration::explore;
+use crate::exploration::{assert_violates, explore};
 
 #[test]
 fn p106_a_transaction_that_is_passed_on_commits_all_or_nothing() {
@@ -14,7 +13,6 @@ fn p106_a_transaction_that_is_passed_on_commits_all_or_nothing() {
 #[test]
 fn every_mutant_is_found_by_its_property() {
     for mutant in DependentsMutant::ALL {
-        let checker = Dependents { mutant: Some(mutant) }.checker().spawn_bfs().join();
-        assert!(checker.discovery(WHOLE).is_some(), "{mutant:?} is not found");
+        assert_violates(Dependents { mutant: Some(mutant) }, WHOLE, mutant);
     }
 }

@@ -2,9 +2,8 @@
 
 use handfast_model::early::order::{ORDERED, Order, OrderMutant};
 use handfast_model::early::outcome::{Early, OutcomeMutant, Variant};
-use stateright::{Checker, Model};
 
-use crate::exploration::explore;
+use crate::exploration::{assert_violates, explore};
 
 #[test]
 fn an_early_marker_keeps_every_property_whatever_the_framework_does() {
@@ -28,13 +27,9 @@ fn p127_successive_transactions_conclude_in_order() {
 fn every_mutant_is_found_by_its_property() {
     for (mutant, variant, expected) in OutcomeMutant::ALL {
         let restarts = mutant == OutcomeMutant::ForgetsLock;
-        let checker = Early { variant, restarts, mutant: Some(mutant) }.checker().spawn_bfs().join();
-        let steps = checker.discovery(expected).map(|path| path.into_actions());
-        println!("{mutant:?}: \"{expected}\" after {steps:?}");
-        assert!(steps.is_some(), "{mutant:?} is not found");
+        assert_violates(Early { variant, restarts, mutant: Some(mutant) }, expected, mutant);
     }
     for mutant in OrderMutant::ALL {
-        let checker = Order { mutant: Some(mutant) }.checker().spawn_bfs().join();
-        assert!(checker.discovery(ORDERED).is_some(), "{mutant:?} is not found");
+        assert_violates(Order { mutant: Some(mutant) }, ORDERED, mutant);
     }
 }

@@ -5,7 +5,7 @@ use std::fmt::Debug;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Instant;
 
-use stateright::{Checker, Expectation, Model};
+use stateright::{Checker, Expectation, HasDiscoveries, Model};
 
 /// Checks every property, and returns the number of states.
 pub fn explore<M>(model: M, name: &str, has_ended: fn(&M, &M::State) -> bool) -> usize
@@ -17,8 +17,16 @@ where
     let began = Instant::now();
     let checker = model.checker().spawn_bfs().join();
     let states = checker.unique_state_count();
+    assert_properties(&checker, name);
+    assert_eq!(walk(&model, has_ended), Walk { states, stuck: 0 }, "{name}: there is no way on");
+    println!("{name:<28}{states:>9} states {:>6.1} s", began.elapsed().as_secs_f64());
+    states
+}
+
+/// Panics unless every property holds in every state, and every rare state was reached.
+pub fn assert_properties<M: Model<State: Debug, Action: Debug>>(checker: &impl Checker<M>, name: &str) {
     let discoveries = checker.discoveries();
-    for property in model.properties() {
+    for property in checker.model().properties() {
         match (property.expectation, discoveries.get(property.name)) {
             (Expectation::Always, Some(path)) => panic!("{name}: not so: {}\n{path}", property.name),
             (Expectation::Sometimes, None) => panic!("{name}: never reached: {}", property.name),
@@ -26,9 +34,19 @@ where
             (Expectation::Eventually, _) => unreachable!("no property is of that kind"),
         }
     }
-    assert_eq!(walk(&model, has_ended), Walk { states, stuck: 0 }, "{name}: there is no way on");
-    println!("{name:<28}{states:>9} states {:>6.1} s", began.elapsed().as_secs_f64());
-    states
+}
+
+/// Panics unless a state of the model violates the property. `mutant` names the model.
+pub fn assert_violates<M>(model: M, property: &'static str, mutant: impl Debug)
+where
+    M: Model + Send + Sync + 'static,
+    M::State: Clone + PartialEq + Hash + Send + Sync,
+    M::Action: Debug + Clone + PartialEq,
+{
+    let checker = model.checker().finish_when(HasDiscoveries::AnyOf([property].into())).spawn_bfs().join();
+    let steps = checker.discovery(property).map(|path| path.into_actions());
+    println!("{mutant:?}: \"{property}\" after {steps:?}");
+    assert!(steps.is_some(), "{mutant:?} is not found");
 }
 
 #[derive(Debug, PartialEq, Eq)]

@@ -1,9 +1,8 @@
 //! Explores every state of two commits at another queue manager, with and without its mutants.
 
 use handfast_model::holds::{Holds, HoldsMutant, IN_ORDER, ROWS_FIRST};
-use stateright::{Checker, Model};
 
-use crate::exploration::{explore, walk};
+use crate::exploration::{assert_violates, explore, walk};
 
 #[test]
 fn p200_messages_follow_their_rows_and_keep_the_order_of_the_decisions() {
@@ -14,8 +13,7 @@ fn p200_messages_follow_their_rows_and_keep_the_order_of_the_decisions() {
 #[test]
 fn every_mutant_is_found_by_its_property() {
     for (mutant, property) in [(HoldsMutant::IgnoresHold, ROWS_FIRST), (HoldsMutant::SkipsWaiting, IN_ORDER)] {
-        let checker = Holds { mutant: Some(mutant) }.checker().spawn_bfs().join();
-        assert!(checker.discovery(property).is_some(), "{mutant:?} is not found");
+        assert_violates(Holds { mutant: Some(mutant) }, property, mutant);
     }
 }
 

@@ -4,6 +4,8 @@ use handfast_model::leaders::marker::{Marker, MarkerMutant};
 use handfast_model::leaders::participant::{ATOMIC, Participant, ParticipantMutant};
 use stateright::{Checker, Model};
 
+use crate::exploration::assert_violates;
+
 #[test]
 fn p73_a_participant_with_two_leaders_keeps_every_property() {
     let checker = Participant { mutant: None }.checker().spawn_bfs().join();
@@ -21,11 +23,9 @@ fn p80_a_deposed_coordinator_may_fence_and_clear_late() {
 #[test]
 fn every_mutant_is_found_by_its_property() {
     for mutant in ParticipantMutant::ALL {
-        let checker = Participant { mutant: Some(mutant) }.checker().spawn_bfs().join();
-        assert!(checker.discovery(ATOMIC).is_some(), "{mutant:?} is not found");
+        assert_violates(Participant { mutant: Some(mutant) }, ATOMIC, mutant);
     }
     for (mutant, expected) in MarkerMutant::ALL {
-        let checker = Marker { mutant: Some(mutant) }.checker().spawn_bfs().join();
-        assert!(checker.discovery(expected).is_some(), "{mutant:?} is not found");
+        assert_violates(Marker { mutant: Some(mutant) }, expected, mutant);
     }
 }

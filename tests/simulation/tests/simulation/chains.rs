@@ -8,8 +8,7 @@ use handfast_simulation::plan::Mutant;
 #[test]
 fn chains_lose_repeat_and_reorder_nothing() {
     let seeds = crate::seeds("HANDFAST_CHAINS_SEEDS", 200, 20_000);
-    let run = |seed| play(seed, Mutant::None).unwrap_or_else(|fault| panic!("seed {seed}: {fault}"));
-    let runs: Vec<Reached> = seeds.map(run).collect();
+    let runs = crate::play_each(seeds, |seed| play(seed, Mutant::None));
     let sum = |count: fn(&Reached) -> usize| runs.iter().map(count).sum::<usize>();
     let sums = [
         sum(|run| run.committed_ahead),

@@ -8,13 +8,13 @@ const SEEDS: u64 = 300;
 
 #[test]
 fn every_timer_ends_at_its_real_time() {
-    assert_eq!(Vec::from_iter((0..SEEDS).filter_map(|seed| Some((seed, play(seed).err()?))).take(5)), []);
+    crate::play_each(0..SEEDS, play);
 }
 
 #[cfg(feature = "mutants")]
 #[test]
 fn each_mutant_is_detected() {
-    use handfast_mutants::{Mutant, choose};
+    use handfast_mutants::Mutant;
 
     for (mutant, word) in [
         (Mutant::TrustsLeadersClock, "early"),
@@ -23,9 +23,6 @@ fn each_mutant_is_detected() {
         (Mutant::IgnoresClockRepair, "late"),
         (Mutant::SchedulesByLogAhead, "early"),
     ] {
-        choose(Some(mutant));
-        let is_seen = (0..SEEDS).any(|seed| play(seed).is_err_and(|seen| seen.fact.ends_with(word)));
-        choose(None);
-        assert!(is_seen, "{mutant:?}");
+        crate::detection::assert_detected(mutant, 0..SEEDS, play, |seen| seen.fact.ends_with(word));
     }
 }

@@ -44,19 +44,11 @@ fn each_event_passes_each_queue_once_over_routers() {
 #[cfg(feature = "mutants")]
 #[test]
 fn the_mutants_of_each_feature_are_detected() {
-    use handfast_mutants::{Mutant, choose};
+    use handfast_mutants::Mutant;
 
-    let is_missed = |mutant: &Mutant| {
-        choose(Some(*mutant));
-        let is_seen = |seed: &u64| {
-            let played = std::panic::catch_unwind(|| delivery::play_combined(*seed));
-            matches!(played, Ok(Err(violation)) if violation.property == "A56")
-        };
-        let seen = (0..200).find(is_seen);
-        choose(None);
-        println!("{mutant:?}: seed {seen:?}");
-        seen.is_none()
-    };
-    let mutants = [Mutant::DropsPrepared, Mutant::PassesLockedKey, Mutant::JournalsAtReceive];
-    assert_eq!(Vec::from_iter(mutants.into_iter().filter(is_missed)), []);
+    // A mutant may also cause a panic, which does not count.
+    let play = |seed| std::panic::catch_unwind(|| delivery::play_combined(seed)).unwrap_or(Ok(0));
+    for mutant in [Mutant::DropsPrepared, Mutant::PassesLockedKey, Mutant::JournalsAtReceive] {
+        crate::detection::assert_detected(mutant, 0..200, play, |seen| seen.property == "A56");
+    }
 }

@@ -8,15 +8,13 @@ const SEEDS: u64 = 60;
 
 #[test]
 fn the_limits_hold_and_stall_nothing_with_keys_selectors_and_failovers() {
-    for seed in crate::seeds("HANDFAST_LIMITS_SEEDS", SEEDS, 5_000) {
-        assert_eq!(run(seed), Ok(()), "seed {seed}");
-    }
+    crate::play_each(crate::seeds("HANDFAST_LIMITS_SEEDS", SEEDS, 5_000), run);
 }
 
 #[cfg(feature = "mutants")]
 #[test]
 fn each_mutant_is_detected() {
-    use handfast_mutants::{Mutant, choose};
+    use handfast_mutants::Mutant;
     for (mutant, property) in [
         (Mutant::BatchesPastRate, "A63"),
         (Mutant::SetsNoRateTimer, "A61"),
@@ -25,9 +23,6 @@ fn each_mutant_is_detected() {
         (Mutant::SelectorsPassLimits, "A63"),
         (Mutant::SelectorsPassLimits, "A64"),
     ] {
-        choose(Some(mutant));
-        let is_detected = (0..SEEDS).any(|seed| run(seed).is_err_and(|violation| violation.property == property));
-        choose(None);
-        assert!(is_detected, "{mutant:?} by {property}");
+        crate::detection::assert_detected(mutant, 0..SEEDS, run, |seen| seen.property == property);
     }
 }

@@ -38,7 +38,7 @@ fn only_one_consumer_waits() {
 #[cfg(feature = "mutants")]
 #[test]
 fn each_mutant_is_detected() {
-    use handfast_mutants::{Mutant, choose};
+    use handfast_mutants::Mutant;
     type Run = fn(u64) -> Result<(), Violation>;
     let expected: [(Mutant, Run, &str); 7] = [
         (Mutant::IgnoresKeysByDefault, |seed| workers_on_keys(seed, false), "A41"),
@@ -50,9 +50,7 @@ fn each_mutant_is_detected() {
         (Mutant::AllAwaitFailed, two_consumers, "A61"),
     ];
     for (mutant, run, property) in expected {
-        choose(Some(mutant));
-        let seen = play(run);
-        choose(None);
+        let seen = crate::detection::with_mutant(mutant, || play(run));
         assert_eq!(seen.map_err(|violation| violation.property), Err(property), "{mutant:?}");
     }
 }

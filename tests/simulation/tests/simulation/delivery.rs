@@ -2,38 +2,26 @@
 //!
 //! `cargo test -p handfast-simulation --features mutants --test simulation delivery::`
 
-use handfast_simulation::delivery::{Violation, play, play_clusters};
+use handfast_simulation::delivery::{play, play_clusters};
 
 const SEEDS: u64 = 1_000;
 
 #[test]
 fn each_message_arrives_once_and_in_order() {
-    let violations: Vec<(u64, Violation)> = crate::seeds("HANDFAST_DELIVERY_SEEDS", SEEDS / 4, SEEDS)
-        .filter_map(|seed| Some((seed, play(seed).err()?)))
-        .take(3)
-        .collect();
-    assert_eq!(violations, []);
+    crate::play_each(crate::seeds("HANDFAST_DELIVERY_SEEDS", SEEDS / 4, SEEDS), play);
 }
 
 #[test]
 fn each_message_arrives_once_and_in_order_between_clusters() {
-    let violations: Vec<(u64, Violation)> = crate::seeds("HANDFAST_DELIVERY_SEEDS", SEEDS / 8, SEEDS / 2)
-        .filter_map(|seed| Some((seed, play_clusters(seed).err()?)))
-        .take(3)
-        .collect();
-    assert_eq!(violations, []);
+    crate::play_each(crate::seeds("HANDFAST_DELIVERY_SEEDS", SEEDS / 8, SEEDS / 2), play_clusters);
 }
 
 #[cfg(feature = "mutants")]
-mod mutants {
-    use std::panic::{AssertUnwindSafe, catch_unwind};
+#[test]
+fn each_mutant_is_detected() {
+    use handfast_mutants::Mutant;
 
-    use handfast_mutants::{Mutant, choose};
-
-    use super::*;
-
-    /// Each mutant, with the property that notices it.
-    const EXPECTED: [(Mutant, &str); 15] = [
+    let expected = [
         (Mutant::GivesOutgoingToSender, "A50"),
         (Mutant::ExpiresInFlight, "A30"),
         (Mutant::NumbersWithoutLeadership, "A30"),
@@ -50,22 +38,9 @@ mod mutants {
         (Mutant::TrustsSourceName, "A50"),
         (Mutant::FetchesAnywhere, "A50"),
     ];
-
-    #[test]
-    fn each_mutant_is_detected() {
-        let is_seen = |mutant, property: &str| {
-            choose(Some(mutant));
-            let mut seeds = 0..SEEDS;
-            let seen = seeds.find(|seed| {
-                let played = catch_unwind(AssertUnwindSafe(|| play(*seed)));
-                matches!(&played, Ok(Err(violation)) if violation.property == property)
-            });
-            choose(None);
-            println!("{mutant:?}: seed {seen:?}");
-            seen.is_some()
-        };
-        let missed: Vec<Mutant> =
-            EXPECTED.into_iter().filter(|(mutant, property)| !is_seen(*mutant, property)).map(|(m, _)| m).collect();
-        assert_eq!(missed, []);
+    // A mutant may also cause a panic, which does not count.
+    let play = |seed| std::panic::catch_unwind(|| play(seed)).unwrap_or(Ok(()));
+    for (mutant, property) in expected {
+        crate::detection::assert_detected(mutant, 0..SEEDS, play, |seen| seen.property == property);
     }
 }

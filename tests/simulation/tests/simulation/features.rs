@@ -118,9 +118,7 @@ fn each_mutant_is_detected_among_accounts() {
     for mutant in
         [IdentifiesByName, AdmitsWithoutGroup, BelievesOlderTokens, GivesKeysToAccounts, SharesGroupsAmongTokens]
     {
-        handfast_mutants::choose(Some(mutant));
-        let violation = (0..20).find_map(|seed| play_accounts(seed).err());
-        handfast_mutants::choose(None);
+        let violation = crate::detection::with_mutant(mutant, || (0..20).find_map(|seed| play_accounts(seed).err()));
         assert_eq!(violation.map(|violation| violation.property), Some("A62"), "{mutant:?}");
     }
 }
@@ -136,9 +134,7 @@ fn each_mutant_is_detected_among_revocations() {
     use handfast_mutants::Mutant::{RestoresBindings, TakesRevokedKeys};
 
     for mutant in [TakesRevokedKeys, RestoresBindings] {
-        handfast_mutants::choose(Some(mutant));
-        let violation = (0..10).find_map(|seed| play_revocations(seed).err());
-        handfast_mutants::choose(None);
+        let violation = crate::detection::with_mutant(mutant, || (0..10).find_map(|seed| play_revocations(seed).err()));
         assert_eq!(violation.map(|violation| violation.property), Some("A50"), "{mutant:?}");
     }
 }
@@ -154,9 +150,7 @@ fn each_mutant_is_detected_among_idempotency_keys() {
     use handfast_mutants::Mutant::{ComparesOnlyAtSend, DropsDifferentSends, RemembersRollbacks};
 
     for mutant in [ComparesOnlyAtSend, DropsDifferentSends, RemembersRollbacks] {
-        handfast_mutants::choose(Some(mutant));
-        let violation = (0..20).find_map(|seed| play_unique_jobs(seed).err());
-        handfast_mutants::choose(None);
+        let violation = crate::detection::with_mutant(mutant, || (0..20).find_map(|seed| play_unique_jobs(seed).err()));
         assert_eq!(violation.map(|violation| violation.property), Some("A47"), "{mutant:?}");
     }
 }
@@ -169,7 +163,9 @@ fn an_entry_makes_a_bounded_number_of_copies() {
 #[cfg(feature = "mutants")]
 #[test]
 fn each_mutant_is_detected() {
-    use handfast_mutants::{Mutant, choose};
+    use handfast_mutants::Mutant;
+
+    use crate::detection::{assert_detected, with_mutant};
 
     let expected = [
         (Mutant::ExpressIgnoresDelete, EXPRESS, "A45", "has survived"),
@@ -197,32 +193,17 @@ fn each_mutant_is_detected() {
         (Mutant::DropsRefusedCopies, TOPICS, "A46", "small was subscribed"),
         (Mutant::CopiesOlderMessages, TOPICS, "A46", "was not subscribed"),
     ];
-    let mut missed = Vec::new();
+    // A mutant may also cause a panic, which does not count.
+    let play = |seed| catch_unwind(|| play(seed).map(drop)).unwrap_or(Ok(()));
     for (mutant, feature, property, words) in expected {
         // The runs with few features are the shortest.
         let mut seeds: Vec<u64> = (0..SEEDS).filter(|seed| features_of(*seed) & feature != 0).collect();
         seeds.sort_by_key(|seed| features_of(*seed).count_ones());
-        choose(Some(mutant));
-        let seen = seeds.into_iter().find(|seed| {
-            let played = catch_unwind(|| play(*seed));
-            matches!(played, Ok(Err(seen)) if seen.property == property && seen.fact.contains(words))
-        });
-        choose(None);
-        println!("{mutant:?}: seed {seen:?}");
-        missed.extend(seen.is_none().then_some(mutant));
+        assert_detected(mutant, seeds, play, |seen| seen.property == property && seen.fact.contains(words));
     }
-    assert_eq!(missed, []);
-    choose(Some(Mutant::DistributesAllAtOnce));
-    let largest = largest_entry(BACKLOG);
-    choose(Some(Mutant::ReroutesWithoutBacklog));
-    let is_exact = (0..10).all(reroutes_exactly_once);
-    let are_whole =
-        [Mutant::ConfiguresInParts, Mutant::ConfiguresOnStaleState, Mutant::IgnoresRevision].map(|mutant| {
-            choose(Some(mutant));
-            (0..10).all(configures_all_or_nothing)
-        });
-    choose(None);
-    assert_eq!(are_whole, [false; 3]);
-    assert!(largest > COPIES_MAX);
-    assert!(!is_exact);
+    assert!(with_mutant(Mutant::DistributesAllAtOnce, || largest_entry(BACKLOG)) > COPIES_MAX);
+    assert!(!with_mutant(Mutant::ReroutesWithoutBacklog, || (0..10).all(reroutes_exactly_once)));
+    for mutant in [Mutant::ConfiguresInParts, Mutant::ConfiguresOnStaleState, Mutant::IgnoresRevision] {
+        assert!(!with_mutant(mutant, || (0..10).all(configures_all_or_nothing)), "{mutant:?}");
+    }
 }

@@ -8,9 +8,7 @@ use handfast_simulation::swarm;
 
 #[test]
 fn a_careless_framework_repeats_no_row_and_loses_no_message() {
-    let seeds = crate::seeds("HANDFAST_FRAMEWORKS_SEEDS", 200, 20_000);
-    let runs: Vec<Reached> =
-        seeds.map(|seed| play(seed).unwrap_or_else(|fault| panic!("seed {seed}: {fault:?}"))).collect();
+    let runs = crate::play_each(crate::seeds("HANDFAST_FRAMEWORKS_SEEDS", 200, 20_000), play);
     let sum = |count: fn(&Reached) -> usize| runs.iter().map(count).sum::<usize>();
     let sums = [
         sum(|run| run.sent),
@@ -26,17 +24,13 @@ fn a_careless_framework_repeats_no_row_and_loses_no_message() {
 
 #[test]
 fn another_server_returns_no_message_whose_rows_are_stored() {
-    let seeds = crate::seeds("HANDFAST_FRAMEWORKS_SEEDS", 50, 5_000);
-    let runs: Vec<Reached> =
-        seeds.map(|seed| other_server::play(seed).unwrap_or_else(|fault| panic!("seed {seed}: {fault:?}"))).collect();
+    let runs = crate::play_each(crate::seeds("HANDFAST_FRAMEWORKS_SEEDS", 50, 5_000), other_server::play);
     assert!(runs.iter().any(|run| run.sent > 0 && run.dead_letters > 0));
 }
 
 #[test]
 fn a_join_that_others_roll_back_repeats_no_row() {
-    let seeds = crate::seeds("HANDFAST_FRAMEWORKS_SEEDS", 50, 5_000);
-    let runs: Vec<Reached> =
-        seeds.map(|seed| joins::play(seed).unwrap_or_else(|fault| panic!("seed {seed}: {fault:?}"))).collect();
+    let runs = crate::play_each(crate::seeds("HANDFAST_FRAMEWORKS_SEEDS", 50, 5_000), joins::play);
     assert!(runs.iter().any(|run| run.sent > 0 && run.dead_letters > 0));
 }
 
@@ -52,7 +46,7 @@ fn random_plans_pass_with_early_markers() {
 #[cfg(feature = "mutants")]
 #[test]
 fn each_mutant_is_detected() {
-    use handfast_mutants::{Mutant, choose};
+    use handfast_mutants::Mutant;
 
     let expected = [
         (Mutant::PreparesUnchecked, "was sent without row"),
@@ -71,19 +65,12 @@ fn each_mutant_is_detected() {
         (Mutant::IgnoresAnchor, "anchor"),
     ];
     for (mutant, fault) in expected {
-        choose(Some(mutant));
         // The first two seeds reach the rarest states, and save most of the search.
-        let mut seeds = [88, 136].into_iter().chain(0..2_000);
-        let seen = seeds.find(|seed| play(*seed).is_err_and(|violation| violation.fact.contains(fault)));
-        choose(None);
-        println!("{mutant:?}: seed {seen:?}");
-        assert!(seen.is_some(), "{mutant:?}");
+        let seeds = [88, 136].into_iter().chain(0..2_000);
+        crate::detection::assert_detected(mutant, seeds, play, |seen| seen.fact.contains(fault));
     }
     for mutant in [Mutant::ReturnsWithoutCoordinator, Mutant::ReturnsDespiteScans, Mutant::ReturnsBeforeOwner] {
         let play = if mutant == Mutant::ReturnsBeforeOwner { joins::play } else { other_server::play };
-        choose(Some(mutant));
-        let is_seen = (0..50).any(|seed| play(seed).is_err_and(|fault| fault.fact.contains("times")));
-        choose(None);
-        assert!(is_seen, "{mutant:?}");
+        crate::detection::assert_detected(mutant, 0..50, play, |seen| seen.fact.contains("times"));
     }
 }

@@ -8,21 +8,16 @@ const SEEDS: u64 = 32;
 
 #[test]
 fn ids_are_unique_and_only_bad_messages_are_dead_lettered() {
-    for seed in crate::seeds("HANDFAST_GROUPS_SEEDS", SEEDS, 2_000) {
-        assert_eq!(run(seed), Ok(()), "seed {seed}");
-    }
+    crate::play_each(crate::seeds("HANDFAST_GROUPS_SEEDS", SEEDS, 2_000), run);
 }
 
 #[cfg(feature = "mutants")]
 #[test]
 fn each_mutant_is_detected() {
-    use handfast_mutants::{Mutant, choose};
+    use handfast_mutants::Mutant;
     for (mutant, property) in
         [(Mutant::DeadLettersBatch, "A9"), (Mutant::ReassignsReservedIds, "A66"), (Mutant::AcceptsAnyId, "A66")]
     {
-        choose(Some(mutant));
-        let is_detected = (0..SEEDS).any(|seed| run(seed).is_err_and(|violation| violation.property == property));
-        choose(None);
-        assert!(is_detected, "{mutant:?} by {property}");
+        crate::detection::assert_detected(mutant, 0..SEEDS, run, |seen| seen.property == property);
     }
 }

@@ -10,6 +10,8 @@ mod combined;
 mod consumer_limits;
 mod default_order;
 mod delivery;
+#[cfg(feature = "mutants")]
+mod detection;
 mod determinism;
 mod exhaustive;
 mod features;
@@ -36,6 +38,8 @@ mod upgrade;
 
 use std::ops::Range;
 
+use handfast_simulation::delivery::Violation;
+
 /// The seeds of a test: those that `variable` names as `FIRST..END`, or else the first ones.
 fn seeds(variable: &str, sample: u64, nightly: u64) -> Range<u64> {
     if let Ok(text) = std::env::var(variable) {
@@ -43,4 +47,9 @@ fn seeds(variable: &str, sample: u64, nightly: u64) -> Range<u64> {
         return first.parse().unwrap()..end.parse().unwrap();
     }
     0..if std::env::var_os("HANDFAST_NIGHTLY").is_some() { nightly } else { sample }
+}
+
+/// Plays each seed, and panics at the first violation.
+fn play_each<T>(seeds: Range<u64>, play: impl Fn(u64) -> Result<T, Violation>) -> Vec<T> {
+    seeds.map(|seed| play(seed).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"))).collect()
 }

@@ -80,7 +80,7 @@ fn a_timed_out_handler_keeps_its_message_until_it_ends() {
 #[cfg(feature = "mutants")]
 #[test]
 fn each_mutant_is_detected() {
-    use handfast_mutants::{Mutant, choose};
+    use handfast_mutants::Mutant;
     type Run = fn(u64) -> Result<(), Violation>;
     let expected: [(Mutant, Run, &str); 17] = [
         (Mutant::ReturnsWhileRunning, overrun, "A8"),
@@ -102,9 +102,7 @@ fn each_mutant_is_detected() {
         (Mutant::SetsAsideInOrder, retries_in_order, "A8"),
     ];
     for (mutant, run, property) in expected {
-        choose(Some(mutant));
-        let seen = play(run);
-        choose(None);
+        let seen = crate::detection::with_mutant(mutant, || play(run));
         assert_eq!(seen.map_err(|violation| violation.property), Err(property), "{mutant:?}");
     }
 }

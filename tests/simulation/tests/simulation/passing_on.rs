@@ -8,15 +8,15 @@ const SEEDS: u64 = 8;
 
 #[test]
 fn a_message_has_the_permissions_of_the_user_who_passes_it_on() {
-    for seed in 0..SEEDS {
-        assert_eq!(play(seed), Ok(()), "seed {seed}");
-    }
+    crate::play_each(0..SEEDS, play);
 }
 
 #[cfg(feature = "mutants")]
 #[test]
 fn each_mutant_is_detected() {
-    use handfast_mutants::{Mutant, choose};
+    use handfast_mutants::Mutant;
+    use handfast_simulation::delivery::Violation;
+
     let expected = [
         (Mutant::AuthorizesFirstSender, "is in refunds@berlin, although"),
         (Mutant::AuthorizesForwarder, "is in payouts, although"),
@@ -26,10 +26,7 @@ fn each_mutant_is_detected() {
         (Mutant::KeepsDeadLetterSetting, "is in payouts, although"),
     ];
     for (mutant, words) in expected {
-        choose(Some(mutant));
-        let is_seen =
-            (0..SEEDS).any(|seed| play(seed).is_err_and(|seen| seen.property == "A53" && seen.fact.contains(words)));
-        choose(None);
-        assert!(is_seen, "{mutant:?}");
+        let is_expected = |seen: Violation| seen.property == "A53" && seen.fact.contains(words);
+        crate::detection::assert_detected(mutant, 0..SEEDS, play, is_expected);
     }
 }

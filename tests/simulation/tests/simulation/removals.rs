@@ -15,13 +15,11 @@ fn a_purge_takes_only_what_was_shown() {
 #[cfg(feature = "mutants")]
 #[test]
 fn each_mutant_is_detected() {
-    use handfast_mutants::{Mutant, choose};
+    use handfast_mutants::Mutant;
     let expected: [(Mutant, fn(u64) -> _); 2] =
         [(Mutant::MovesUnwanted, move_to_topics), (Mutant::IgnoresExtent, purge_after_arrivals)];
     for (mutant, run) in expected {
-        choose(Some(mutant));
-        let seen = (0..8).try_for_each(run);
-        choose(None);
+        let seen = crate::detection::with_mutant(mutant, || (0..8).try_for_each(run));
         assert_eq!(seen.map_err(|violation| violation.property), Err("A7"), "{mutant:?}");
     }
 }

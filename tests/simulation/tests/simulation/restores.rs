@@ -2,22 +2,19 @@
 //!
 //! `cargo test -p handfast-simulation --features mutants --test simulation restores::`
 
-use handfast_simulation::delivery::Violation;
 use handfast_simulation::restores::play;
 
 const SEEDS: u64 = 1_000;
 
 #[test]
 fn a_transaction_ends_alike_everywhere_or_is_reported() {
-    let violations: Vec<(u64, Violation)> =
-        (0..SEEDS).filter_map(|seed| Some((seed, play(seed).err()?))).take(3).collect();
-    assert_eq!(violations, []);
+    crate::play_each(0..SEEDS, play);
 }
 
 #[cfg(feature = "mutants")]
 #[test]
 fn each_mutant_is_detected() {
-    use handfast_mutants::{Mutant, choose};
+    use handfast_mutants::Mutant;
 
     let expected = [
         (Mutant::PresumesAbortAfterRestore, "A1"),
@@ -28,10 +25,6 @@ fn each_mutant_is_detected() {
         (Mutant::PinsAddresses, "A13"),
     ];
     for (mutant, property) in expected {
-        choose(Some(mutant));
-        let seen = (0..SEEDS).find(|seed| matches!(play(*seed), Err(violation) if violation.property == property));
-        choose(None);
-        println!("{mutant:?}: seed {seen:?}");
-        assert!(seen.is_some(), "{mutant:?}");
+        crate::detection::assert_detected(mutant, 0..SEEDS, play, |seen| seen.property == property);
     }
 }

@@ -74,7 +74,7 @@ fn p44_the_time_at_a_router_counts() {
 #[cfg(feature = "mutants")]
 #[test]
 fn each_mutant_is_detected() {
-    use handfast_mutants::{Mutant, choose};
+    use handfast_mutants::Mutant;
 
     type Run = fn(u64) -> Result<(), Violation>;
     let random: Run = |seed| play(seed, None);
@@ -90,14 +90,9 @@ fn each_mutant_is_detected() {
         (Mutant::AdoptsWithoutSubscriptions, |_| scenarios::a_subscription_is_lost(), "P42", "is not reported"),
         (Mutant::ChecksNoPositions, |_| scenarios::a_subscription_is_lost(), "P42", "has not noticed"),
     ];
-    let is_seen = |(mutant, run, property, words): &(Mutant, Run, &str, &str)| {
-        choose(Some(*mutant));
-        let is_expected = |violation: Violation| violation.property == *property && violation.fact.contains(words);
-        let seen = (0..SEEDS).find(|seed| run(*seed).is_err_and(is_expected));
-        choose(None);
-        println!("{mutant:?}: seed {seen:?}");
-        seen.is_some()
-    };
-    let missed: Vec<Mutant> = expected.iter().filter(|line| !is_seen(line)).map(|line| line.0).collect();
-    assert_eq!(missed, []);
+    for (mutant, run, property, words) in expected {
+        crate::detection::assert_detected(mutant, 0..SEEDS, run, |seen| {
+            seen.property == property && seen.fact.contains(words)
+        });
+    }
 }

@@ -8,21 +8,16 @@ const SEEDS: u64 = 40;
 
 #[test]
 fn no_match_is_skipped_over_rollbacks_and_failovers() {
-    for seed in 0..SEEDS {
-        assert_eq!(run(seed), Ok(()), "seed {seed}");
-    }
+    crate::play_each(0..SEEDS, run);
 }
 
 #[cfg(feature = "mutants")]
 #[test]
 fn each_mutant_is_detected() {
-    use handfast_mutants::{Mutant, choose};
+    use handfast_mutants::Mutant;
     for (mutant, property) in
         [(Mutant::SelectsOnce, "A61"), (Mutant::EndsSearchEarly, "A61"), (Mutant::SelectsPastDelayed, "A8")]
     {
-        choose(Some(mutant));
-        let is_detected = (0..SEEDS).any(|seed| run(seed).is_err_and(|violation| violation.property == property));
-        choose(None);
-        assert!(is_detected, "{mutant:?}");
+        crate::detection::assert_detected(mutant, 0..SEEDS, run, |seen| seen.property == property);
     }
 }
