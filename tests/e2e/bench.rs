@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::harness::{Running, Server, until};
+use crate::harness::{Running, Server, each, until};
 use handfast_temp_mariadb::MariadbServer;
 use handfast_temp_postgres::{Options, PostgresServer};
 use rustix::process::Signal;
@@ -66,9 +66,7 @@ fn check(found: &Value) {
 /// Nothing of a benchmark is left on the server.
 #[track_caller]
 fn assert_clean(server: &Server) {
-    let queues = server.run(&["queue", "list", "--output", "json"]).json();
-    let names: Vec<&str> = queues.as_array().unwrap().iter().map(|queue| queue["name"].as_str().unwrap()).collect();
-    assert_eq!(names, ["dead-letter"]);
+    assert_eq!(each(&server.json("queue list"), "name"), ["dead-letter"]);
     assert_eq!(server.run(&["resource", "list", "--output", "json"]).json(), Value::Array(Vec::new()));
     assert_eq!(server.run(&["transaction", "list", "--output", "json"]).json(), Value::Array(Vec::new()));
     let logs = std::fs::read_dir(server.data().join("log")).unwrap();

@@ -46,10 +46,6 @@ fn forget_boot(server: &Server) {
     fs::remove_file(server.data().join("clock")).unwrap();
 }
 
-fn json(server: &Server, line: &str) -> Value {
-    server.run_line(&format!("{line} --output json")).json()
-}
-
 fn set_timers(server: &Server) {
     server.run_all(&["queue create q", "send q offer --ttbr 1h --once first", "send q rent --after 12h"]);
 }
@@ -57,7 +53,7 @@ fn set_timers(server: &Server) {
 #[track_caller]
 fn assert_timers_run(server: &Server) {
     server.run_all(&["send q offer --ttbr 1h --once first"]);
-    assert_eq!(each(&json(server, "peek q"), "body"), ["offer"]);
+    assert_eq!(each(&server.json("peek q"), "body"), ["offer"]);
     assert_eq!([&server.queue("q")["scheduled"], &server.queue("dead-letter")["messages"]], [1, 0]);
 }
 
@@ -80,7 +76,7 @@ fn p108_a_single_server_follows_a_jump_only_when_it_is_confirmed() {
     server.start_again();
     assert_timers_run(&server);
     set_clock(&server, "+0");
-    assert_eq!(json(&server, "status")["clock_problem"], Value::Null);
+    assert_eq!(server.json("status")["clock_problem"], Value::Null);
     let begun = request(&server, "POST /v1/transactions", "");
 
     set_clock(&server, "+3d");
@@ -90,12 +86,12 @@ fn p108_a_single_server_follows_a_jump_only_when_it_is_confirmed() {
     assert_timers_run(&server);
     server.run_line("clock repair").refused(1);
 
-    let user = json(&server, "user add ann --expires 1h");
+    let user = server.json("user add ann --expires 1h");
     let as_ann = Run::of(server.command(&["clock", "confirm"]).env("HANDFAST_KEY", user["key"].as_str().unwrap()));
     assert!(as_ann.stderr.contains("only an administrator"), "{}", as_ann.stderr);
     server.run_all(&["clock confirm"]);
-    until("the timers end", || each(&json(&server, "peek q"), "body") == ["rent"]);
-    assert_eq!(each(&json(&server, "audit --action clock"), "action"), ["clock.confirm"]);
+    until("the timers end", || each(&server.json("peek q"), "body") == ["rent"]);
+    assert_eq!(each(&server.json("audit --action clock"), "action"), ["clock.confirm"]);
 }
 
 #[test]
@@ -114,16 +110,15 @@ fn p109_a_log_that_is_ahead_is_repaired_and_keeps_its_timers() {
     assert_alerts(&server, "clock_log_ahead_seconds", "handfast clock repair");
 
     assert_eq!(request(&server, "POST /v1/clock/repair", "").status, 200);
-    server.kill();
-    server.start_again();
+    server.restart();
     assert!(server.run_line("clock repair").done().starts_with("nothing to repair"));
     assert_timers_run(&server);
     server.run_all(&[&send]);
     let is_near = |date: &str, other: Timestamp| date.parse::<Timestamp>().unwrap().0.abs_diff(other.0) < 600_000;
-    let scheduled = json(&server, "peek q+later");
+    let scheduled = server.json("peek q+later");
     let [rent, fixed] = each(&scheduled, "deliver_at")[..] else { panic!("{scheduled}") };
     assert!(is_near(rent, wall_clock().after(12 * HOUR)) && fixed == tomorrow.to_string(), "{scheduled}");
-    let audit = json(&server, &format!("audit --since 1h --until {tomorrow}"));
+    let audit = server.json(&format!("audit --since 1h --until {tomorrow}"));
     assert_eq!(each(&audit, "action"), ["queue.create", "queue.create", "clock.repair"]);
     assert!(each(&audit, "at").iter().all(|at| is_near(at, wall_clock())), "{audit}");
     assert_eq!(server.queue("earlier")["created_at"], created);
@@ -145,10 +140,10 @@ fn p109_a_message_for_a_date_keeps_it_over_a_repair() {
     restart(&mut server, "+24h");
     set_clock(&server, "+0");
     until("the log is repaired", || !server.run_line("clock repair").done().starts_with("nothing"));
-    assert_eq!(each(&json(&server, "peek q+later"), "deliver_at")[0], date.to_string());
+    assert_eq!(each(&server.json("peek q+later"), "deliver_at")[0], date.to_string());
     restart(&mut server, "+7h");
     until("the timer ends", || server.bodies("q") == ["timer"]);
-    assert_eq!(each(&json(&server, "peek q+later"), "deliver_at"), [date.to_string()]);
+    assert_eq!(each(&server.json("peek q+later"), "deliver_at"), [date.to_string()]);
     assert!(server.bodies("forwarded").is_empty());
     restart(&mut server, "+31h");
     until("the forwarded message is due", || server.bodies("forwarded") == ["far"]);
@@ -165,7 +160,7 @@ async fn p109_a_signing_key_that_was_dropped_before_a_repair_stays_dropped() {
     hq.start_again();
     let key = hq.add_user(&["shop", "--administrator"]);
     hq.run_all(&["keypair create shop", "user signing-key shop shop.pub", "send q early --sign shop.key"]);
-    let id = json(&hq, "user signing-keys")[0]["id"].as_str().unwrap().to_owned();
+    let id = hq.json("user signing-keys")[0]["id"].as_str().unwrap().to_owned();
     hq.run(&["user", "drop-signing-key", "shop", &id]).done();
     let end_at_till = || {
         let shown = request(&till, &format!("GET /v1/signing-keys/{id}"), "");
@@ -200,7 +195,7 @@ fn p107_a_leader_with_a_new_address_counts_the_downtime_before_it_serves() {
     let old = cluster.members.remove(1);
     let moved = Server::launch(old.program.clone(), old.into_directory(), &free_address(), None);
     until("b serves", || moved.run_line("send q first").code == Some(0));
-    let sent_at: Timestamp = each(&json(&moved, "peek q"), "sent_at")[0].parse().unwrap();
+    let sent_at: Timestamp = each(&moved.json("peek q"), "sent_at")[0].parse().unwrap();
     assert!(sent_at > wall_clock().after(47 * HOUR), "{sent_at}");
 }
 
@@ -220,13 +215,13 @@ fn p107_the_log_follows_only_a_majority_of_the_clocks() {
     assert!(cluster[0].run_line("clock confirm").refused(1).contains("majority"));
 
     set_clock(&cluster[1], "+2d");
-    cluster.until("the timers end", || each(&json(&cluster[0], "peek q"), "body") == ["rent"]);
+    cluster.until("the timers end", || each(&cluster[0].json("peek q"), "body") == ["rent"]);
     cluster.members.iter().for_each(|member| set_clock(member, "+0"));
     cluster.until("the log is ahead", || cluster[1].run_line("member list").text().contains("handfast clock repair"));
     cluster[1].run_all(&["clock repair"]);
     cluster[2].start_again();
     cluster.wait_until_one_may_fail();
     cluster.restart_leader();
-    assert_eq!(json(&cluster[2], "status")["clock_problem"], Value::Null);
+    assert_eq!(cluster[2].json("status")["clock_problem"], Value::Null);
     cluster.compare();
 }

@@ -4,6 +4,7 @@ use handfast_client::{CommitOutcome, FinishError, Handfast, Message, RefusalCode
 use handfast_temp_postgres::{Options, PostgresServer};
 use serde_json::json;
 
+use crate::harness::postgres::connect;
 use crate::harness::{Server, until};
 use crate::http::{request, request_with};
 
@@ -31,8 +32,7 @@ fn why(outcome: CommitOutcome) -> String {
 async fn the_owners_marker_database_decides_for_a_dependents_prepared_one() {
     let (server, owner, other) = with_an_order().await;
     let postgres = PostgresServer::start(Options::default()).unwrap();
-    let (stock, connection) = tokio_postgres::connect(&postgres.url(), tokio_postgres::NoTls).await.unwrap();
-    tokio::spawn(connection);
+    let stock = connect(&postgres.url()).await.unwrap();
     stock.batch_execute("create table reserved(item int)").await.unwrap();
     rusqlite::Connection::open(server.path("ledger.db")).unwrap().execute("create table orders(id)", []).unwrap();
     server.run(&["resource", "add", "ledger", "--sqlite", "ledger.db"]).done();

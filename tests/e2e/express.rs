@@ -14,10 +14,6 @@ use crate::http::{request, request_with};
 const SEND: &str = "POST /v1/queues/readings/messages";
 const EXPRESS: &str = "handfast-express: true\r\n";
 
-fn with_queue() -> Server {
-    Server::start().with_queues(&["readings"])
-}
-
 async fn send(client: &Handfast, number: usize) -> Result<(), SendError> {
     client.send_with("readings", Message::text(number.to_string()), SendOptions::new().express()).await.map(drop)
 }
@@ -41,7 +37,7 @@ async fn assert_loss_is_reported(client: &Handfast) {
 
 #[test]
 fn the_command_line_and_http_send_express() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["readings"]);
     server.run(&["send", "readings", "0", "--express"]).ok();
     assert_eq!(server.run_with(&["send", "readings", "--lines", "--express"], b"1\n2\n").ok(), "2 messages sent\n");
     assert_eq!(request_with(&server, SEND, EXPRESS, b"3").status, 201);
@@ -86,7 +82,7 @@ async fn the_server_refuses_express_with_any_other_option() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_kill_loses_only_the_last_messages_and_the_client_is_told_once() {
-    let mut server = with_queue();
+    let mut server = Server::start().with_queues(&["readings"]);
     let client = Handfast::connect(&server.url()).await.unwrap();
     for number in 0..60 {
         if number == 20 {
@@ -95,8 +91,7 @@ async fn a_kill_loses_only_the_last_messages_and_the_client_is_told_once() {
             send(&client, number).await.unwrap();
         }
     }
-    server.kill();
-    server.start_again();
+    server.restart();
     assert_loss_is_reported(&client).await;
     let survivors = server.bodies("readings");
     assert_eq!(survivors, numbers(survivors.len().max(21)));

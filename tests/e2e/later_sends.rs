@@ -2,8 +2,9 @@
 
 use handfast_client::{Handfast, Message, SendOptions, Transaction};
 use handfast_temp_postgres::{Options, PostgresServer};
-use tokio_postgres::{Client, NoTls};
+use tokio_postgres::Client;
 
+use crate::harness::postgres::connect;
 use crate::harness::{Server, until};
 use crate::http::request;
 
@@ -11,8 +12,7 @@ use crate::http::request;
 async fn shop(coordinator: &Server) -> (PostgresServer, Client) {
     let postgres = PostgresServer::start(Options::default()).unwrap();
     coordinator.run(&["resource", "add", "shop", "--postgres", &postgres.url()]).done();
-    let (database, connection) = tokio_postgres::connect(&postgres.url(), NoTls).await.unwrap();
-    tokio::spawn(connection);
+    let database = connect(&postgres.url()).await.unwrap();
     (postgres, database)
 }
 
@@ -65,8 +65,7 @@ async fn sends_are_stored_while_the_database_is_down_and_keep_their_order_over_a
     let reconnected = Handfast::connect(&server.url()).await.unwrap();
     reconnected.send("orders", Message::text("same client")).await.unwrap();
     server.run_all(&["send orders paid --key order-1", "send orders unrelated"]);
-    server.kill();
-    server.start_again();
+    server.restart();
     await_orders(&server, &["unrelated"]);
     assert_eq!((&server.queue("orders")["messages"], &server.queue("orders")["in_doubt"]), (&3.into(), &2.into()));
     postgres.restart().unwrap();

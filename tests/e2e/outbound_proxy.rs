@@ -3,7 +3,6 @@
 
 use std::io::{BufRead, BufReader, Write, copy};
 use std::net::{Shutdown, TcpListener, TcpStream};
-use std::process::Command;
 use std::sync::{Arc, Mutex};
 
 use base64::Engine;
@@ -12,7 +11,8 @@ use rustls::ServerConfig;
 use rustls::pki_types::PrivateKeyDer;
 
 use crate::connectors::shop::{Answer, Shop, accept_all};
-use crate::connectors::support::{Trigger, dead_letters, drain, length, orders, trigger};
+use crate::connectors::support::{Trigger, dead_letters, drain, length, orders};
+use crate::connectors::webhook::webhook;
 use crate::harness::{Program, Run, Server};
 
 /// A proxy that opens tunnels to ports on loopback, for the user `corp\ann` with the password `hunter2`.
@@ -83,10 +83,6 @@ fn certified() -> (Arc<ServerConfig>, String) {
     let config = ServerConfig::builder_with_provider(handfast_tls::provider()).with_safe_default_protocol_versions();
     let config = config.unwrap().with_no_client_auth().with_single_cert(vec![made.cert.der().clone()], key).unwrap();
     (Arc::new(config), made.cert.pem())
-}
-
-fn webhook(server: &Server, url: &str, more: &str) -> Command {
-    trigger(server, "out.toml", &format!("queue = 'orders'\n[webhook]\nurl = '{url}'\n{more}"))
 }
 
 #[test]

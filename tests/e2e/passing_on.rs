@@ -9,10 +9,6 @@ fn user<'a>(server: &'a Server, args: &[&str]) -> impl Fn(&str) -> Run + use<'a>
     move |line| Run::of(server.command(&Vec::from_iter(line.split(' '))).env("HANDFAST_KEY", &key))
 }
 
-fn wait_for(server: &Server, queue: &str, bodies: &[&str]) {
-    until(&format!("{queue} has {bodies:?}"), || server.bodies(queue) == bodies);
-}
-
 fn first_id(server: &Server, queue: &str) -> String {
     server.run(&["peek", queue, "--output", "json"]).json()[0]["id"].as_str().unwrap().to_owned()
 }
@@ -91,7 +87,7 @@ fn s29_local_and_remote_subscriptions_are_suspended_and_inherited_alike() {
         server.run_all(&[&format!("queue grant {topic} readers ReceiveMessage")]);
         reader(&format!("subscribe {topic} mine")).done();
     }
-    wait_for(&server, "prices@hq", &[]);
+    server.wait_for_bodies("prices@hq", &[]);
     let publish = |body| [&server, &hq].into_iter().for_each(|at| at.run_all(&[&format!("send prices {body}")]));
 
     assert!(server.run_line("user leave reader readers").stderr.contains("2 suspended subscriptions"));
@@ -102,7 +98,7 @@ fn s29_local_and_remote_subscriptions_are_suspended_and_inherited_alike() {
 
     server.run_all(&["user remove reader --heir heir"]);
     publish("inherited");
-    wait_for(&server, "mine", &["withheld", "withheld", "inherited", "inherited"]);
+    server.wait_for_bodies("mine", &["withheld", "withheld", "inherited", "inherited"]);
     server.run_all(&["queue purge mine --to-dead-letter"]);
     assert_eq!(server.queue("bad")["messages"], 4);
 
@@ -130,7 +126,7 @@ fn q29_a_verdict_does_not_apply_to_a_later_queue_of_the_same_name() {
         intern(&format!("send {queue} denied --response-queue payouts")).done();
     }
     cashier("send back allowed --response-queue payouts").done();
-    wait_for(&server, "all", &[]);
+    server.wait_for_bodies("all", &[]);
     server.run_all(&["queue delete payouts", "queue create payouts", "queue grant payouts cashier WriteMessage"]);
     for file in ["queue = 'front'\n[send]\nqueue = 'back'", "queue = 'back'\n[reply]"] {
         std::fs::write(server.path("step.toml"), file).unwrap();
@@ -163,7 +159,7 @@ fn s29_the_end_of_a_suspended_subscription_releases_and_drops_no_copy() {
     for line in ["queue create a", "queue create b", "subscribe prices@hq a", "subscribe prices@hq b"] {
         reader(line).done();
     }
-    wait_for(&server, "prices@hq", &[]);
+    server.wait_for_bodies("prices@hq", &[]);
     server.run_all(&["remote pause hq", "queue revoke prices@hq reader ReceiveMessage"]);
     for line in
         ["unsubscribe prices@hq a", "queue delete b", "queue create b", "subscribe news@hq a", "subscribe news@hq b"]
@@ -171,17 +167,16 @@ fn s29_the_end_of_a_suspended_subscription_releases_and_drops_no_copy() {
         reader(line).done();
     }
     drop(reader);
-    server.kill();
-    server.start_again();
+    server.restart();
     hq.run_all(&["send prices late --drop-expired"]);
-    wait_for(&hq, "prices", &[]);
+    hq.wait_for_bodies("prices", &[]);
     server.run_all(&["remote resume hq"]);
     wait_for_letters(&server, 2);
 
     server.run_all(&["subscribe prices@hq a"]);
-    wait_for(&server, "prices@hq", &[]);
+    server.wait_for_bodies("prices@hq", &[]);
     hq.run_all(&["send prices permitted"]);
-    wait_for(&server, "a", &["permitted"]);
+    server.wait_for_bodies("a", &["permitted"]);
 }
 
 #[test]

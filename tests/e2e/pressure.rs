@@ -198,14 +198,7 @@ async fn print_undisturbed(handfast: &Handfast) {
 /// Requests 4 MiB responses without reading any, until the server stops reading requests.
 async fn clog(session: &mut Session) {
     for _ in 0..64 {
-        let peek = v1::Peek {
-            queue: "orders".to_owned(),
-            after: None,
-            limit: 64,
-            body_bytes: 64 << 10,
-            held: false,
-            selector: String::new(),
-        };
+        let peek = v1::Peek { queue: "orders".to_owned(), limit: 64, body_bytes: 64 << 10, ..Default::default() };
         session.send(Ask::Peek(peek)).await;
     }
     let words = v1::Hello { version: handfast_wire::VERSION, client: "x".repeat(60 << 10), strict_selectors: false };

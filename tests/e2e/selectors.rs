@@ -108,8 +108,7 @@ fn the_topic_of_a_remote_filters_by_a_selector_after_a_restart() {
         .run(&["subscribe", "prices@berlin", "answers", "--selector", "JMSType LIKE 'oil%' OR JMSPriority > 6"])
         .done();
     until("berlin has it", || berlin.run_line("queue subscriptions prices").ok().contains("LIKE"));
-    berlin.kill();
-    berlin.start_again();
+    berlin.restart();
     berlin.run_all(&["send prices 1 --label gas", "send prices 2 --label oil.brent", "send prices 3 --priority 7"]);
     plant.arrived("answers", 2);
     assert_eq!(plant.bodies("answers"), ["3", "2"]);

@@ -23,10 +23,6 @@ fn wait_until_distributed(server: &Server, topic: &str) {
     until("the topic is empty", || server.queue(topic)["messages"] == 0);
 }
 
-fn peek(server: &Server, queue: &str) -> Value {
-    server.run(&["peek", queue, "--output", "json"]).json()
-}
-
 #[test]
 fn subscribers_get_what_their_filters_match() {
     let server = started_with(&[
@@ -45,8 +41,8 @@ fn subscribers_get_what_their_filters_match() {
     wait_until_distributed(&server, "prices");
     assert_eq!(server.bodies("all"), ["3", "1", "2"]);
     assert_eq!(server.bodies("emea"), ["3", "1"]);
-    assert_eq!(peek(&server, "acks")[0]["label"], "Receive");
-    let (one, other) = (&peek(&server, "all")[1], &peek(&server, "emea")[1]);
+    assert_eq!(server.json("peek acks")[0]["label"], "Receive");
+    let (one, other) = (&server.json("peek all")[1], &server.json("peek emea")[1]);
     assert_eq!([&one["topic"], &one["key"], &one["label"]], ["prices", "k", "oil.brent"]);
     assert_ne!(one["id"], other["id"]);
     assert_eq!([&server.queue("prices")["topic"], &server.queue("all")["topic"]], [true, false]);
@@ -207,11 +203,6 @@ fn wait_for_filters(server: &Server, expected: &Value) {
     });
 }
 
-#[track_caller]
-fn wait_for_bodies(server: &Server, queue: &str, expected: &[&str]) {
-    until(&format!("{queue} has {expected:?}"), || server.bodies(queue) == expected);
-}
-
 #[test]
 #[ignore = "nightly"]
 fn nightly_a_regional_server_asks_only_for_what_its_subscribers_want() {
@@ -233,8 +224,8 @@ fn nightly_a_regional_server_asks_only_for_what_its_subscribers_want() {
     }
     wait_until_distributed(&hq, "prices");
     shop.start_again();
-    wait_for_bodies(&shop, "mine", &["1", &large]);
-    assert_eq!(peek(&shop, "mine")[0]["topic"], "prices");
+    shop.wait_for_bodies("mine", &["1", &large]);
+    assert_eq!(shop.json("peek mine")[0]["topic"], "prices");
     assert!(http_get(hq.address(), "/metrics").contains("handfast_topic_unmatched_total{queue=\"prices\"} 2"));
 
     // Too many filters become one for everything, until their subscriber is deleted.
@@ -269,7 +260,7 @@ fn a_refused_subscription_is_a_dead_letter_that_can_be_returned() {
     shop.run_line("subscribe prices@hq mine --where a=2").done();
     shop.run(&["dead-letter", "return", letter("prices@hq")["id"].as_str().unwrap()]).done();
     shop.run_line("send prices@hq x --header a=2").done();
-    wait_for_bodies(&shop, "mine", &["x"]);
+    shop.wait_for_bodies("mine", &["x"]);
     wait_for_filters(&hq, &json!([[["a=1"], ["a=2"]]]));
     assert_eq!(shop.run_line("queue subscriptions mine --output json").json()[0]["state"], "remote");
     shop.run_line("unsubscribe prices@hq mine").done();
@@ -290,7 +281,7 @@ fn p42_a_subscription_at_an_adopted_remote_is_a_dead_letter_that_can_be_returned
     shop.run_line("dead-letter return --all").done();
     wait_for_filters(&new, &json!([[["a=1"]]]));
     new.run_all(&["send prices x --header a=1"]);
-    wait_for_bodies(&shop, "mine", &["x"]);
+    shop.wait_for_bodies("mine", &["x"]);
 }
 
 #[test]
@@ -304,7 +295,7 @@ fn p42_an_idle_subscriber_notices_that_a_remote_has_lost_its_request() {
     shop.run_all(&["subscribe prices@hq mine"]);
     until("the request is confirmed", || shop.queue("prices@hq")["messages"] == 0);
     shop.run_all(&["remote retry hq", "send prices@hq x --wait-reached 60s"]);
-    wait_for_bodies(&shop, "mine", &["x"]);
+    shop.wait_for_bodies("mine", &["x"]);
     hq.restore(&backup);
     wait_for("stopped");
     assert!(shop.remote("hq")["problem"].as_str().unwrap().contains("has lost"));
@@ -323,8 +314,7 @@ fn p42_a_subscription_is_unconfirmed_until_the_remote_accepts_its_own_request() 
     assert_eq!(problem_after(&shop, &["subscribe prices@hq one", "subscribe prices@hq two"]), "");
     shop.run_all(&["remote adopt hq", "queue purge dead-letter --discard"]);
     assert!(problem_after(&shop, &["send prices@hq x"]).contains("the subscription of one to prices@hq"));
-    shop.kill();
-    shop.start_again();
+    shop.restart();
     assert!(problem_after(&shop, &["subscribe prices@hq one"]).contains("the subscription of two to prices@hq"));
     assert_eq!(problem_after(&shop, &["subscribe prices@hq two"]), "");
     // The acceptance of a request from before the report does not count.
@@ -359,7 +349,7 @@ fn p42_a_subscriber_notices_that_the_server_of_its_topic_has_removed_it() {
     shop.run_all(&["queue create unread --topic", "subscribe prices@hq unread --on-demand"]);
     shop.run_all(&["subscribe prices@hq mine", "send prices@hq x --wait-reached 60s", "remote retry hq"]);
     until("the two agree", || problem().is_empty());
-    wait_for_bodies(&shop, "mine", &["x"]);
+    shop.wait_for_bodies("mine", &["x"]);
 }
 
 #[test]
@@ -378,7 +368,7 @@ fn the_end_of_a_subscription_at_a_remote_is_a_dead_letter_that_can_be_returned()
     }
     wait_for_filters(&hq, &json!([[["a=1"]]]));
     hq.run_line("send prices x --header a=1").done();
-    wait_for_bodies(&shop, "mine", &["x"]);
+    shop.wait_for_bodies("mine", &["x"]);
     assert_eq!([&hq.queue("dead-letter")["messages"], &shop.queue("dead-letter")["messages"]], [0, 0]);
 }
 
@@ -404,7 +394,7 @@ fn subscribing_from_another_server_needs_the_permission_to_receive() {
     shop.run_line("subscribe prices@hq mine").done();
     wait_for_filters(&hq, &json!([[[]]]));
     hq.run_line("send prices 1").done();
-    wait_for_bodies(&shop, "mine", &["1"]);
+    shop.wait_for_bodies("mine", &["1"]);
     shop.run_line("send prices@hq forbidden").done();
     until("the message is refused", || shop.queue("dead-letter")["messages"] == 2);
     hq.run_line("queue revoke prices shop ReceiveMessage").done();
@@ -448,7 +438,6 @@ async fn temporary_queues_are_topics_and_subscribers() {
     wait_until_distributed(&region, &topic);
     assert_eq!((region.bodies(&small), &region.queue("dead-letter")["messages"]), (vec!["1".to_owned()], &json!(0)));
     // The restart ends the subscriptions, and with them the demand.
-    region.kill();
-    region.start_again();
+    region.restart();
     wait_for_filters(&hq, &json!([]));
 }

@@ -65,8 +65,7 @@ async fn p101_two_clients_work_in_one_branch_and_it_is_recovered_after_a_kill() 
     assert_eq!(first.prepare_branch(&xid).await.unwrap(), PrepareVote::Commit);
     assert_eq!(code(first.commit_branch_one_phase(&xid).await), Some(RefusalCode::Invalid));
 
-    server.kill();
-    server.start_again();
+    server.restart();
     let third = Handfast::connect(&server.url()).await.unwrap();
     assert_eq!(third.recover_branches().await.unwrap(), std::slice::from_ref(&xid));
     third.commit_branch(&xid).await.unwrap();
@@ -146,15 +145,8 @@ async fn a_session_stops_its_own_waiting_receive() {
     let (server, _handfast) = with_orders(&[]).await;
     let (mut session, mut other) = (Session::open(server.url()).await, Session::open(server.url()).await);
     let begin = Some(v1::Begin { timeout_ms: 0, after: String::new(), hold: false });
-    session
-        .send(Ask::Receive(v1::Receive {
-            transaction: None,
-            queue: "orders".into(),
-            wait_ms: 600_000,
-            begin,
-            passes_failed: false,
-        }))
-        .await;
+    let receive = v1::Receive { queue: "orders".into(), wait_ms: 600_000, begin, ..Default::default() };
+    session.send(Ask::Receive(receive)).await;
     let stop = Ask::StopWaiting(v1::StopWaiting { request: session.last_id() });
     until("it waits", || server.queue("orders")["waiting_receives"] == 1);
     other.request(Ask::ListQueues(v1::ListQueues {})).await;

@@ -21,8 +21,7 @@ fn each_event_has_one_acknowledgment_with_the_id_of_its_message() {
     let id = server.run(&[&["send", "orders", "a"], &ALL[..]].concat()).text().trim().to_owned();
     server.run(&["receive", "orders"]).ok();
     let later = server.run(&[&["send", "orders", "b", "--after", "1h"], &ALL[..]].concat()).text().trim().to_owned();
-    server.kill();
-    server.start_again();
+    server.restart();
     server.run(&["cancel", "orders", &later]).done();
     assert_eq!(column(&server, "acks", "class"), json!(["ReachQueue", "Receive", "ReachQueue", "QueuePurged"]));
     assert_eq!(column(&server, "acks", "class_number"), json!([0x0002, 0x4000, 0x0002, 0xC001]));

@@ -8,14 +8,7 @@ use std::process::Command;
 use handfast_server::net::builtin_ca::BuiltInCa;
 use rustix::process::Signal;
 
-use crate::harness::{Run, Running, Server, handfast, http_get, mode, until};
-
-fn names(directory: &Path) -> Vec<String> {
-    let entries = fs::read_dir(directory).unwrap();
-    let mut names = Vec::from_iter(entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()));
-    names.sort();
-    names
-}
+use crate::harness::{Run, Running, Server, file_names, handfast, http_get, mode, until};
 
 fn reports_a_backup(server: &Server) -> bool {
     http_get(server.address(), "/metrics").contains("\nhandfast_last_backup_timestamp_seconds ")
@@ -46,7 +39,7 @@ fn p155_an_archive_is_restored_whole_or_not_at_all() {
     server.run_with(&restore, &damaged).refused(1);
     fs::write(data.join("name"), "mine").unwrap();
     assert!(server.run_with(&restore, &archive).refused(1).contains("is not empty"));
-    assert_eq!((mode(&data), names(&data)), (before, vec!["name".to_owned()]));
+    assert_eq!((mode(&data), file_names(&data)), (before, vec!["name".to_owned()]));
     fs::remove_file(data.join("name")).unwrap();
 
     let mut killed = Running::start(&mut server.command(&restore));
@@ -132,21 +125,21 @@ fn a_directory_keeps_the_newest_archives() {
     let record = server.run_line(job).json();
     let new = Path::new(record["archive"].as_str().unwrap());
     let name = new.file_name().unwrap().to_str().unwrap();
-    assert_eq!(names(&backups), ["handfast-20020101T000000.000Z.tar", name, "handfast-mine.tar"]);
+    assert_eq!(file_names(&backups), ["handfast-20020101T000000.000Z.tar", name, "handfast-mine.tar"]);
     assert_eq!((mode(new), record["bytes"].as_u64()), (0o600, Some(new.metadata().unwrap().len())));
     assert!(Run::of(Command::new("tar").arg("-tf").arg(new)).ok().ends_with("\nchecksums\nidentity\n"));
     assert!(server.run_line("backup --archive backups/handfast-mine.tar").refused(1).contains("exists already"));
 
     // A backup of a damaged store replaces no archive.
-    let (store, before) = (server.data().join("store"), names(&backups));
-    let tables = names(&store).into_iter().filter(|name| name.ends_with(".sst"));
+    let (store, before) = (server.data().join("store"), file_names(&backups));
+    let tables = file_names(&store).into_iter().filter(|name| name.ends_with(".sst"));
     let table = tables.max_by_key(|name| store.join(name).metadata().map_or(0, |file| file.len())).unwrap();
     fs::File::options().write(true).open(store.join(&table)).unwrap().write_all_at(b"damage", 500_000).unwrap();
     for line in [job, "backup -", "backup copy"] {
         let run = server.run_line(line);
         assert!(run.refused(1).contains("is damaged") && run.stderr.contains(&table), "{run:?}");
     }
-    assert_eq!(names(&backups), before);
+    assert_eq!(file_names(&backups), before);
     assert!(!server.path("copy").exists() && !server.data().join("backup.sending").exists());
 }
 

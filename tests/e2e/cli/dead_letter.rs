@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::harness::{Server, plain, until};
+use crate::harness::{Server, each, plain, until};
 
 fn with_dead_letters() -> Server {
     let server = Server::start();
@@ -15,8 +15,7 @@ fn with_dead_letters() -> Server {
 }
 
 fn ids(server: &Server) -> Vec<String> {
-    let found = server.run(&["dead-letter", "list", "--output", "json"]).json();
-    found.as_array().unwrap().iter().map(|letter| letter["id"].as_str().unwrap().to_owned()).collect()
+    each(&server.json("dead-letter list"), "id").into_iter().map(str::to_owned).collect()
 }
 
 #[test]

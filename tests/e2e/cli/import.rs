@@ -18,17 +18,13 @@ fn lines() -> Vec<String> {
     (0..ROWS).map(|line| format!("order {line}")).collect()
 }
 
-fn with_queue() -> Server {
-    Server::start().with_queues(&["orders"])
-}
-
 fn messages(server: &Server) -> u64 {
     server.queue("orders")["messages"].as_u64().unwrap()
 }
 
 #[test]
 fn rows_become_objects_and_numbers_keep_their_digits() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     let csv =
         "\u{feff}id,amount,name\r\n1,0.10,\"Smith, \"\"Jo\"\"\"\r\n007,-0,\r\n12345678901234567890,1e5,\"a\r\nb\"\r\n";
     let sent = server.run_with(&["send", "orders", "--csv", "--label", "order"], csv.as_bytes());
@@ -46,7 +42,7 @@ fn rows_become_objects_and_numbers_keep_their_digits() {
 
 #[test]
 fn a_file_replaces_standard_input() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     let path = server.path("input");
     let send = |flags: &[&str]| {
         server.run_with(&[&["send", "orders", "--file", path.to_str().unwrap()], flags].concat(), b"ignored")
@@ -68,7 +64,7 @@ fn a_file_replaces_standard_input() {
 #[test]
 fn lines_are_sent_while_their_pipe_stays_open() {
     for flags in [&[][..], &["--producer", "p"]] {
-        let server = with_queue();
+        let server = Server::start().with_queues(&["orders"]);
         let args = [&["send", "orders", "--lines", "--batch", "3"], flags].concat();
         let mut import = Running::start(&mut server.command(&args));
         import.feed(b"1\n2\n3\n4\n");
@@ -84,7 +80,7 @@ const SPREADSHEET: &str = "Bestellungen;;\r\n;;\r\nid;name;amount\r\n1;Zo\u{eb};
 
 #[test]
 fn a_spreadsheet_imports_with_the_flags_that_its_errors_suggest() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     let file: Vec<u8> = format!("\u{feff}{SPREADSHEET}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     let mut args = vec!["send", "orders", "--csv"];
     for proposal in ["--skip 2", "--decimal-comma"] {
@@ -104,7 +100,7 @@ fn a_spreadsheet_imports_with_the_flags_that_its_errors_suggest() {
 
 #[test]
 fn whole_messages_go_from_one_queue_to_another() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     server.run(&["queue", "create", "others"]).ok();
     let first = ["send", "orders", "{\n  \"id\": 1\n}", "--label", "first", "--priority", "5", "--header", "a=b"];
     server.run(&first).ok();
@@ -124,7 +120,7 @@ fn whole_messages_go_from_one_queue_to_another() {
 /// The first rules kept spaces, and their marks begin with 1.
 #[test]
 fn an_import_of_an_older_version_resumes_only_if_its_records_are_read_alike() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     let sent = r#"{"a":1,"b":" x"}"#;
     let checksum = Digest::of(&QueueName::new("orders").unwrap()).with(sent.as_bytes()).mark() as u32;
     let sending = async {
@@ -140,7 +136,7 @@ fn an_import_of_an_older_version_resumes_only_if_its_records_are_read_alike() {
 
 #[test]
 fn a_point_that_may_group_thousands_needs_a_decision() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     let send =
         |flags: &[&str], csv: &str| server.run_with(&[&["send", "orders", "--csv"], flags].concat(), csv.as_bytes());
     let csv = "a;b\n1;980\n2;1.250\n";
@@ -159,7 +155,7 @@ fn a_point_that_may_group_thousands_needs_a_decision() {
 
 #[test]
 fn a_file_that_is_no_text_is_refused_by_its_format() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     let table: [(&[u8], &str); 4] = [
         (b"PK\x03\x04\x14\0\n", "save the sheet as CSV"),
         (b"\xD0\xCF\x11\xE0\xA1\xB1\x1A\xE1\n", "(xls)"),
@@ -178,7 +174,7 @@ fn a_file_that_is_no_text_is_refused_by_its_format() {
 
 #[test]
 fn scheduled_messages_keep_their_times_in_another_queue() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     for delay in ["7d", "8d"] {
         server.run(&["send", "orders", delay, "--after", delay]).ok();
     }
@@ -224,7 +220,7 @@ fn an_import_that_may_wait_fits_into_a_quota_below_its_batch() {
 
 #[test]
 fn a_bad_row_is_refused_with_its_line_and_nothing_of_its_batch_is_sent() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     let table: [(&[&str], &str, &str, &[&str]); 4] = [
         (
             &["--csv", "--batch", "2"],
@@ -262,7 +258,7 @@ fn a_bad_row_is_refused_with_its_line_and_nothing_of_its_batch_is_sent() {
 
 #[test]
 fn p24_an_import_that_is_run_again_sends_only_what_is_missing() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     let run = |input: &str| {
         server.run_with(&["send", "orders", "--lines", "--producer", "p", "--output", "json"], input.as_bytes())
     };
@@ -278,7 +274,7 @@ fn p24_an_import_that_is_run_again_sends_only_what_is_missing() {
 
 #[test]
 fn p24_an_import_whose_client_is_killed_is_run_again_without_duplicates() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     let lines = lines();
     let args = ["send", "orders", "--lines", "--batch", "50", "--producer", "p"];
     for cut in [1_000, 3_500] {
@@ -300,7 +296,7 @@ fn p24_an_import_whose_client_is_killed_is_run_again_without_duplicates() {
 
 #[test]
 fn p24_an_import_survives_a_server_crash() {
-    let mut server = with_queue();
+    let mut server = Server::start().with_queues(&["orders"]);
     let lines = lines();
     let args = ["send", "orders", "--lines", "--batch", "50", "--producer", "p"];
     let mut import = Running::start(&mut server.command(&args));
@@ -308,8 +304,7 @@ fn p24_an_import_survives_a_server_crash() {
         let before = messages(&server);
         import.feed((part.join("\n") + "\n").as_bytes());
         until("something was sent", || messages(&server) > before);
-        server.kill();
-        server.start_again();
+        server.restart();
     }
     assert_eq!(import.finish().ok(), format!("{ROWS} messages sent\n"));
     assert_eq!(server.bodies("orders"), lines);
@@ -317,7 +312,7 @@ fn p24_an_import_survives_a_server_crash() {
 
 #[test]
 fn an_import_reports_its_progress_if_the_server_stays_down() {
-    let mut server = with_queue();
+    let mut server = Server::start().with_queues(&["orders"]);
     let args = ["send", "orders", "--lines", "--batch", "2", "--producer", "p", "--retry-for", "300ms"];
     let mut import = Running::start(&mut server.command(&args));
     import.feed(b"1\n2\n");
@@ -338,7 +333,7 @@ fn an_import_reports_its_progress_if_the_server_stays_down() {
 /// Ctrl-C stops an import immediately, even while a batch is awaiting its response.
 #[test]
 fn an_import_can_be_interrupted_while_the_server_is_suspended() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     let mut import = Running::start(&mut server.command(&["send", "orders", "--lines", "--batch", "2"]));
     import.feed(b"1\n2\n");
     until("the first batch was sent", || messages(&server) == 2);
@@ -357,7 +352,7 @@ fn an_import_can_be_interrupted_while_the_server_is_suspended() {
 
 #[test]
 fn an_import_without_a_producer_reports_its_progress() {
-    let mut server = with_queue();
+    let mut server = Server::start().with_queues(&["orders"]);
     let start = |server: &Server| {
         let mut import = Running::start(&mut server.command(&["send", "orders", "--lines", "--batch", "2"]));
         import.feed(b"1\n2\n");
@@ -382,7 +377,7 @@ fn an_import_without_a_producer_reports_its_progress() {
 /// Each run sends a new message. Only the tries within one run are the same message.
 #[test]
 fn a_single_send_continues_the_producer_sequence() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     for body in ["1", "2"] {
         server.run(&["send", "orders", body, "--producer", "p"]).ok();
     }
@@ -407,7 +402,7 @@ fn p24_concurrent_different_inputs_are_detected() {
         ),
     ];
     for (batch, error) in others_batches_and_error {
-        let server = with_queue();
+        let server = Server::start().with_queues(&["orders"]);
         let args = |batch| ["send", "orders", "--lines", "--producer", "p", "--batch", batch];
         let mut import = Running::start(&mut server.command(&args("1")));
         import.feed(b"a\n");
@@ -494,8 +489,7 @@ fn a_file_is_imported_once_although_the_command_and_the_server_are_killed() {
     let import = Running::start(&mut server.command(&args));
     until("the queue is full", || messages(&server) == 100);
     import.kill();
-    server.kill();
-    server.start_again();
+    server.restart();
     server.run_all(&["queue set orders --quota-messages 1000"]);
     assert_eq!(server.run(&args).done(), "200 messages sent; 100 skipped as already sent\n");
     assert_eq!(server.bodies("orders"), lines);

@@ -5,13 +5,9 @@ use serde_json::json;
 
 use crate::harness::{Run, Running, Server, handfast, http_get, plain, until};
 
-fn with_queue() -> Server {
-    Server::start().with_queues(&["orders"])
-}
-
 #[test]
 fn a_message_comes_back_as_it_was_sent() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     let args = [
         "send",
         "orders",
@@ -49,7 +45,7 @@ fn a_message_comes_back_as_it_was_sent() {
 
 #[test]
 fn bodies_come_from_standard_input_whole_and_as_lines() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     server.run_with(&["send", "orders"], b"two\nlines\n").ok();
     let sent = server.run_with(&["send", "orders", "--lines", "--output", "json"], b"a\r\n\n b \nlast");
     assert_eq!(sent.json(), json!({"queue": "orders", "sent": 4, "skipped": 0}));
@@ -59,7 +55,7 @@ fn bodies_come_from_standard_input_whole_and_as_lines() {
 
 #[test]
 fn binary_bodies_are_base64_in_json_and_raw_otherwise() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     let body = b"\xff\x00\n\xfe";
     server.run_with(&["send", "orders"], body).ok();
     let found = server.run(&["peek", "orders", "--output", "json"]).json();
@@ -69,7 +65,7 @@ fn binary_bodies_are_base64_in_json_and_raw_otherwise() {
 
 #[test]
 fn a_large_body_travels_in_parts() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     let body: Vec<u8> = (0..1_500_000_u32).map(|at| b"0123456789abcde\n"[(at as usize * 7) % 16]).collect();
     server.run_with(&["send", "orders"], &body).ok();
     assert_eq!(server.bodies("orders")[0].as_bytes(), body);
@@ -79,7 +75,7 @@ fn a_large_body_travels_in_parts() {
 
 #[test]
 fn receive_exit_code_shows_whether_there_was_a_message() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     assert_eq!(server.run(&["receive", "orders"]).refused(3), "");
     let none = server.run(&["receive", "orders", "--wait", "20ms", "--output", "json"]);
     assert_eq!((none.code, none.text()), (Some(3), "[]\n"));
@@ -92,7 +88,7 @@ fn receive_exit_code_shows_whether_there_was_a_message() {
 
 #[test]
 fn receive_waits_for_what_is_sent_meanwhile() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     let waiting = Running::start(&mut server.command(&["receive", "orders", "--wait", "1m"]));
     until("somebody waits", || server.queue("orders")["waiting_receives"] == 1);
     server.run(&["send", "orders", "at last"]).ok();
@@ -101,7 +97,7 @@ fn receive_waits_for_what_is_sent_meanwhile() {
 
 #[test]
 fn a_waiting_peek_sees_a_message_that_a_waiting_receive_takes() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     assert_eq!(server.run(&["peek", "orders", "--wait", "10ms"]).code, Some(3));
     assert_eq!(server.run(&["peek", "orders", "--wait", "1s", "--before", "3.1", "--count", "1"]).code, Some(2));
     let waiting =
@@ -116,7 +112,7 @@ fn a_waiting_peek_sees_a_message_that_a_waiting_receive_takes() {
 /// More than one transaction's worth.
 #[test]
 fn many_messages_keep_their_order_over_pages_and_transactions() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     let lines: String = (0..250).map(|line| format!("{line}\n")).collect();
     server.run_with(&["send", "orders", "--lines", "--batch", "7"], lines.as_bytes()).ok();
     assert_eq!(server.run(&["peek", "orders"]).ok(), lines);
@@ -126,7 +122,7 @@ fn many_messages_keep_their_order_over_pages_and_transactions() {
 
 #[test]
 fn a_pipe_takes_only_the_messages_that_its_reader_has_read() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     server.run_with(&["send", "orders", "--lines"], b"1\n2\n3\n4\n5\n").ok();
     let read_by = |reader: &str| {
         let script = format!("{} receive orders --count 5 | {reader}", env!("CARGO_BIN_EXE_handfast"));
@@ -145,7 +141,7 @@ fn a_pipe_takes_only_the_messages_that_its_reader_has_read() {
 /// `receive` commits only after flushing its output, so a message that could not be printed stays in the queue.
 #[test]
 fn a_reader_that_has_gone_leaves_the_message_in_its_queue() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     let mut waiting = Running::start(&mut server.command(&["receive", "orders", "--wait", "1m"]));
     until("somebody waits", || server.queue("orders")["waiting_receives"] == 1);
     waiting.close_stdout();
@@ -158,7 +154,7 @@ fn a_reader_that_has_gone_leaves_the_message_in_its_queue() {
 
 #[test]
 fn a_receiver_that_is_killed_leaves_the_message_in_its_queue() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     let waiting = Running::start(&mut server.command(&["receive", "orders", "--wait", "1m"]));
     until("somebody waits", || server.queue("orders")["waiting_receives"] == 1);
     waiting.kill();
@@ -169,7 +165,7 @@ fn a_receiver_that_is_killed_leaves_the_message_in_its_queue() {
 
 #[test]
 fn invalid_messages_are_refused_and_nothing_is_sent() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     let long = "x".repeat(250);
     let refused = server.run(&["send", "orders", "x", "--label", &long]);
     assert!(refused.refused(1).contains("the label has 250 characters; at most 249 are allowed"), "{}", refused.stderr);
@@ -188,7 +184,7 @@ fn bodies_have_a_limit_that_the_operator_sets() {
     let refused = larger.run_with(&["send", "orders"], &too_large);
     assert!(refused.refused(1).contains("at most 5242880; raise the limit with: handfast serve --max-body"));
 
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     let refused = server.run_with(&["send", "orders"], &body);
     assert!(refused.refused(1).contains("at most 4194304"), "{}", refused.stderr);
     assert_eq!(server.queue("orders")["messages"], 0);
@@ -200,7 +196,7 @@ fn bodies_have_a_limit_that_the_operator_sets() {
 #[test]
 fn p18_receiving_frees_space_on_a_full_disk() {
     const BODIES: u64 = 24;
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     for seed in 0..BODIES {
         let mut generator = fastrand::Rng::with_seed(seed);
         let body: Vec<u8> = std::iter::repeat_with(|| generator.u8(..)).take(1 << 20).collect();
@@ -221,7 +217,7 @@ fn p18_receiving_frees_space_on_a_full_disk() {
 /// P18: with a full disk, sends fail with a specific error and stored messages can still be received.
 #[test]
 fn p18_a_full_disk_rejects_sends_but_allows_receives() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     server.run(&["send", "orders", "first"]).ok();
     let server = server.restart_with(&["--reserve", "8000000GiB"]);
     until("the disk is found full", || server.run(&["send", "orders", "more"]).code == Some(1));
@@ -239,7 +235,7 @@ fn p18_a_full_disk_rejects_sends_but_allows_receives() {
 
 #[test]
 fn peek_pages_from_a_position_in_both_directions() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     server.run(&["send", "orders", "urgent", "--priority", "7"]).ok();
     let lines: String = (0..250).map(|line| format!("{line}\n")).collect();
     server.run_with(&["send", "orders", "--lines"], lines.as_bytes()).ok();
@@ -260,7 +256,7 @@ fn peek_pages_from_a_position_in_both_directions() {
 
 #[test]
 fn a_message_is_received_by_position() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     server.run_with(&["send", "orders", "--lines"], b"1\n2\n3\n").ok();
     assert_eq!(server.run(&["receive", "orders", "--at", "3.1"]).ok(), "2\n");
     let gone = server.run(&["receive", "orders", "--at", "3.1"]);
@@ -270,7 +266,7 @@ fn a_message_is_received_by_position() {
 
 #[tokio::test]
 async fn peek_can_show_locked_messages() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     server.run_with(&["send", "orders", "--lines"], b"1\n2\n").ok();
     let handfast = Handfast::connect(&server.url()).await.unwrap();
     let mut transaction = handfast.begin().await.unwrap();
@@ -284,7 +280,7 @@ async fn peek_can_show_locked_messages() {
 
 #[test]
 fn messages_are_moved_by_arrival_time() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     server.run(&["queue", "create", "again"]).ok();
     server.run_with(&["send", "orders", "--lines"], b"1\n2\n").ok();
     let found = server.run(&["peek", "orders", "--output", "json"]).json();

@@ -130,8 +130,7 @@ fn counters_count_events_since_startup() {
     );
 
     // Replaying the log at startup does not increment the counters.
-    server.kill();
-    server.start_again();
+    server.restart();
     let page = http_get(server.address(), "/metrics");
     assert_has(&page, &["handfast_messages_sent_total 0", "handfast_queue_messages{queue=\"dead-letter\"} 1"]);
 }

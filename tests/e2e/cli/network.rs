@@ -4,14 +4,14 @@
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
-use std::process::{Child, ChildStdout, Stdio};
+use std::process::{ChildStdout, Stdio};
 
 use tempfile::TempDir;
 
-use crate::harness::{Run, Running, Server, free_port, handfast};
+use crate::harness::{Guarded, Run, Running, Server, free_port, guarded, handfast};
 
 struct NetworkServer {
-    process: Child,
+    _process: Guarded,
     printed: BufReader<ChildStdout>,
     port: u16,
     _directory: TempDir,
@@ -30,7 +30,7 @@ impl NetworkServer {
         command.args(flags).arg("--data").arg(directory.path().join("data"));
         let mut process = command.stdout(Stdio::piped()).spawn().unwrap();
         let printed = BufReader::new(process.stdout.take().unwrap());
-        NetworkServer { process, printed, port, _directory: directory }
+        NetworkServer { _process: guarded(process), printed, port, _directory: directory }
     }
 
     fn line(&mut self) -> String {
@@ -61,13 +61,6 @@ impl NetworkServer {
         let mut answer = String::new();
         stream.read_to_string(&mut answer).unwrap();
         answer
-    }
-}
-
-impl Drop for NetworkServer {
-    fn drop(&mut self) {
-        self.process.kill().ok();
-        self.process.wait().ok();
     }
 }
 

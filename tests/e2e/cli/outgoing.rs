@@ -53,7 +53,6 @@ fn an_outgoing_queue_is_granted_before_its_first_message() {
         assert_eq!(guest(&["send", "payroll@berlin", "1"]).code, Some(1));
         office(&["send", "payroll@berlin", "2"]).done();
     }
-    server.kill();
-    server.start_again();
+    server.restart();
     assert_eq!(rights(&server), json!([["administrators", ["FullControl"]], ["office", ["WriteMessage"]]]));
 }

@@ -13,6 +13,13 @@ use serde_json::{Value, json};
 use crate::cli::metrics::assert_has;
 use crate::harness::{Run, Running, Server, handfast, http_get, until};
 
+/// A source, and its remote `berlin` with this queue.
+pub fn plant_and_berlin(queue: &str) -> (Server, Server) {
+    let (plant, berlin) = (Server::start(), Server::start().with_queues(&[queue]));
+    plant.run(&["remote", "add", "berlin", &berlin.url()]).done();
+    (plant, berlin)
+}
+
 /// Waits until the remote is as it should be.
 fn wait_until(plant: &Server, is_it: impl Fn(&Value) -> bool) -> Value {
     let began = Instant::now();
@@ -61,9 +68,7 @@ fn a_message_that_berlin_refuses_is_a_dead_letter_at_plant() {
 
 #[test]
 fn purge_removes_messages_that_are_not_yet_forwarded() {
-    let (plant, mut berlin) = (Server::start(), Server::start());
-    berlin.run(&["queue", "create", "shipments"]).done();
-    plant.run(&["remote", "add", "berlin", &berlin.url()]).done();
+    let (plant, mut berlin) = plant_and_berlin("shipments");
     wait_until(&plant, |remote| remote["state"] == "connected");
     berlin.kill();
     wait_until(&plant, |remote| remote["state"] == "away");
@@ -169,9 +174,7 @@ fn operators_see_what_was_delivered_and_why_the_rest_waits() {
 
 #[test]
 fn a_refused_cancel_names_the_command_that_works() {
-    let (plant, berlin) = (Server::start(), Server::start());
-    berlin.run(&["queue", "create", "mails"]).done();
-    plant.run(&["remote", "add", "berlin", &berlin.url()]).done();
+    let (plant, berlin) = plant_and_berlin("mails");
     let sent = plant.run(&["send", "mails@berlin", "x", "--after", "1h"]);
     wait_until(&plant, |remote| remote["waiting"] == 0);
     let refused = plant.run(&["cancel", "mails@berlin", sent.done().trim()]);
@@ -231,11 +234,8 @@ const STEPS: [(&str, bool); 8] = [
 #[test]
 fn a_crash_at_any_step_of_a_delivery_changes_nothing() {
     let try_step = |step: &str, is_berlin: bool| {
-        let (mut plant, mut berlin) = (Server::start(), Server::start());
-        berlin.run(&["queue", "create", "shipments"]).done();
-        plant.run(&["remote", "add", "berlin", &berlin.url()]).done();
+        let (mut plant, mut berlin) = plant_and_berlin("shipments");
         let victim = if is_berlin { &mut berlin } else { &mut plant };
-        victim.kill();
         victim.start_again_to_crash(step);
         // If plant crashes, the sender retries.
         let sending = Running::start(&mut plant.command(&["send", "shipments@berlin", "ship it", "--once", "order-1"]));

@@ -10,6 +10,7 @@ use serde_json::Value;
 use tonic::transport::server::TcpIncoming;
 use tonic::{Request, Response, Status, Streaming};
 
+use super::remote::plant_and_berlin;
 use crate::cli::tls::TlsFixture;
 use crate::harness::{Program, Run, Server, until};
 
@@ -83,9 +84,7 @@ fn a_test_changes_nothing_and_predicts_what_a_queue_would_do() {
 
 #[test]
 fn a_wrong_server_at_the_address_is_named() {
-    let (plant, mut berlin) = (Server::start(), Server::start());
-    berlin.run(&["queue", "create", "shipments"]).done();
-    plant.run(&["remote", "add", "berlin", &berlin.url()]).done();
+    let (plant, mut berlin) = plant_and_berlin("shipments");
     deliver(&plant);
     berlin.kill();
     assert_fails(&plant, &[], &[&format!("berlin does not answer at {}", berlin.url()), "refused", "start the server"]);

@@ -62,8 +62,7 @@ fn a_durable_request_waits_for_a_responder_that_runs_later() {
     let call = ["request", "prices", "7", "--reply-to", "replies", "--once", "quote-7", "--wait"];
     let first = server.run(&[&call[..], &["0s"]].concat());
     assert!(first.code == Some(3) && first.stderr.contains("handfast receive replies --key "), "{}", first.stderr);
-    server.kill();
-    server.start_again();
+    server.restart();
     Run::of(trigger(&server, "echo.toml", ECHO).arg("--until-empty")).done();
     assert_eq!(server.run(&[&call[..], &["60s"]].concat()).done(), "7\n");
     assert_eq!([&server.queue("prices")["arrived"], &server.queue("replies")["messages"]], [1, 0]);
@@ -136,8 +135,7 @@ fn a_client_shares_one_queue_between_its_requests_until_one_is_unanswered() {
 
     let interrupted = call(22, WAIT);
     until("the call waits", || waits(&server));
-    server.kill();
-    server.start_again();
+    server.restart();
     assert!(matches!(runtime.block_on(interrupted).unwrap(), Err(ReplyError::Receive { .. })));
     assert_eq!(temporaries(&server), Vec::<String>::new());
     let _responder = Running::start(&mut trigger(&server, "echo.toml", ECHO));
@@ -296,8 +294,7 @@ fn a44_each_remote_request_has_one_row_and_its_own_reply_over_kills() {
                     .kill();
             }
         };
-        victim.kill();
-        victim.start_again();
+        victim.restart();
     });
     let rows = shop.query_row("select count(*), count(distinct n) from quote", [], |row| <(i64, i64)>::try_from(row));
     assert_eq!(rows.unwrap(), (requests as i64, requests as i64));

@@ -8,10 +8,6 @@ use serde_json::json;
 
 use crate::harness::{Run, Running, Server};
 
-fn with_queue() -> Server {
-    Server::start().with_queues(&["r"])
-}
-
 /// The date that is so many days ahead, as YYYY-MM-DD.
 fn day_in(days: u64) -> String {
     let now = SystemTime::UNIX_EPOCH.elapsed().unwrap();
@@ -20,7 +16,7 @@ fn day_in(days: u64) -> String {
 
 #[test]
 fn a_message_comes_at_its_time_and_never_before() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["r"]);
     let begun = Instant::now();
     server.run(&["send", "r", "x", "--after", "2s"]).ok();
     assert_eq!(server.run(&["receive", "r", "--wait", "30s"]).ok(), "x\n");
@@ -32,7 +28,7 @@ fn a_message_comes_at_its_time_and_never_before() {
 
 #[test]
 fn a_message_is_cancelled_until_it_arrives() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["r"]);
     let day = day_in(9);
     let sent = server.run(&["send", "r", "x", "--at", &format!("{day}T08:00:00+01:00")]);
     let id = sent.ok().trim_end();
@@ -54,15 +50,14 @@ fn a_message_is_cancelled_until_it_arrives() {
 
 #[test]
 fn a_hundred_senders_with_one_id_send_one_message_through_kills() {
-    let mut server = with_queue();
+    let mut server = Server::start().with_queues(&["r"]);
     let args = ["send", "r", "x", "--once", "a", "--retry-for", "120s"];
     let mut senders = Vec::new();
     for kill in 0..3 {
         senders.extend((0..10).map(|_| Running::start(&mut server.command(&args))));
         if kill < 2 {
             std::thread::sleep(Duration::from_millis(100));
-            server.kill();
-            server.start_again();
+            server.restart();
         }
     }
     let ids: BTreeSet<String> = senders.into_iter().map(|sender| sender.finish().done().to_owned()).collect();
@@ -77,7 +72,7 @@ fn a_hundred_senders_with_one_id_send_one_message_through_kills() {
 
 #[test]
 fn an_id_is_refused_for_another_delivery_time_or_queue() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["r"]);
     server.run(&["queue", "create", "other"]).ok();
     let (first, second) = (format!("{}T08:00Z", day_in(9)), format!("{}T08:00Z", day_in(40)));
     let send = |queue, id, when: &[&str]| server.run(&[&["send", queue, "x", "--once", id], when].concat());
@@ -94,7 +89,7 @@ fn an_id_is_refused_for_another_delivery_time_or_queue() {
 
 #[test]
 fn scheduled_and_journaled_messages_are_counted_beside_the_others() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["r"]);
     server.run(&["queue", "set", "r", "--journal", "1d"]).ok();
     server.run_with(&["send", "r", "--lines", "--after", "24h"], b"a\nb\nc\n").done();
     server.run_with(&["send", "r", "--lines"], b"d\ne\nf\n").done();
@@ -107,7 +102,7 @@ fn scheduled_and_journaled_messages_are_counted_beside_the_others() {
 
 #[test]
 fn a_move_reports_the_scheduled_messages_that_stay_and_a_purge_needs_one_permission() {
-    let server = with_queue().with_queues(&["new"]);
+    let server = Server::start().with_queues(&["r"]).with_queues(&["new"]);
     server.run_all(&["send r now", "send r later --after 1h"]);
     let moved = server.run_line("queue move r new");
     assert!(moved.done().contains("1 scheduled message stayed in r+later"), "{}", moved.text());
@@ -120,7 +115,7 @@ fn a_move_reports_the_scheduled_messages_that_stay_and_a_purge_needs_one_permiss
 
 #[test]
 fn a_send_for_now_is_no_retry_of_a_scheduled_one() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["r"]);
     server.run_all(&["send r x --once a --after 1h", "send r x --once a --after 1h"]);
     server.run_line("send r x --once a").refused(1);
     assert_eq!((&server.queue("r")["messages"], &server.queue("r")["scheduled"]), (&json!(0), &json!(1)));

@@ -107,8 +107,7 @@ fn s41_a_new_key_may_reach_the_trigger_before_the_server() {
     server.arrived("shipments", 1);
 
     save(&of_trigger, &new, 0o600);
-    server.kill();
-    server.start_again();
+    server.restart();
     server.run_all(&["send orders 2"]);
     server.arrived("shipments", 2);
 

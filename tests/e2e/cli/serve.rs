@@ -6,7 +6,6 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use handfast_wire::v1;
-use handfast_wire::v1::reply::Answer;
 use handfast_wire::v1::request::Ask;
 use rustix::process::Signal;
 
@@ -32,8 +31,7 @@ fn acknowledged_messages_survive_sigkill() {
         server.run(&["send", "orders", body]).ok();
     }
     assert_eq!(server.run(&["receive", "orders"]).ok(), "1\n");
-    server.kill();
-    server.start_again();
+    server.restart();
     assert_eq!(server.bodies("orders"), ["2", "3"]);
 }
 
@@ -176,8 +174,7 @@ fn g7_status_reports_usage_and_limits() {
     for name in ["memory_bytes", "disk_free_bytes"] {
         assert!(figure(&server, name).0 > 1_000, "{name}");
     }
-    server.kill();
-    server.start_again();
+    server.restart();
     assert!(figure(&server, "recovered_log_entries").0 > 0);
     let metrics = http_get(server.address(), "/metrics");
     assert!(metrics.contains("\nhandfast_waiting_receives 0\n"), "{metrics}");
@@ -269,24 +266,10 @@ async fn costs_a_bounded_memory(server: &Server, mut session: Session) {
     let line = "x".repeat(60 << 10) + "\n";
     server.run_with(&["send", "orders", "--lines"], line.repeat(64).as_bytes()).ok();
 
-    let Answer::Begun(begun) =
-        session.request(Ask::Begin(v1::Begin { timeout_ms: 300_000, after: String::new(), hold: false })).await
-    else {
-        panic!()
-    };
-    let transaction = Some(v1::Transaction { name: Some(v1::transaction::Name::Gtrid(begun.gtrid)) });
-    let receive =
-        v1::Receive { transaction, queue: "orders".to_owned(), wait_ms: 0, begin: None, passes_failed: false };
-    assert!(matches!(session.request(Ask::Receive(receive)).await, Answer::Received(_)));
+    let gtrid = session.begin(300_000).await;
+    session.receive(&gtrid).await;
     for _ in 0..1000 {
-        let peek = v1::Peek {
-            queue: "orders".to_owned(),
-            after: None,
-            limit: 64,
-            body_bytes: 64 << 10,
-            held: false,
-            selector: String::new(),
-        };
+        let peek = v1::Peek { queue: "orders".to_owned(), limit: 64, body_bytes: 64 << 10, ..Default::default() };
         let leaving = session.send(Ask::Peek(peek));
         if tokio::time::timeout(Duration::from_millis(200), leaving).await.is_err() {
             break;

@@ -23,8 +23,7 @@ fn a_server_that_listens_has_its_databases() {
     server.run(&["resource", "add", "ledger", "--postgres", &database.url()]).done();
     let runtime = tokio::runtime::Runtime::new().unwrap();
     for _ in 0..3 {
-        server.kill();
-        server.start_again();
+        server.restart();
         let first = async { Handfast::connect(&server.url()).await.unwrap().resources().await.unwrap() };
         let resources = runtime.block_on(first);
         assert!(resources[0].is_attached, "{resources:?}");

@@ -1,18 +1,18 @@
 //! TLS certificates and keys as openssl creates them and editors save them, with curl as the client.
 
 use std::fs::{self, File};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
 
-use crate::harness::{Run, handfast, ready_line, until};
+use crate::harness::{Guarded, Run, guarded, handfast, ready_line, until};
 
 const NEW_KEY: &str = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes";
 
 /// A directory with a CA (`ca`), and optionally a server that runs in it.
 pub struct TlsFixture {
+    server: Option<(Guarded, String)>,
     pub directory: TempDir,
-    server: Option<(Child, String)>,
 }
 
 impl TlsFixture {
@@ -37,7 +37,7 @@ impl TlsFixture {
 
     /// Starts a server in place of the last one. The error is its log if it ends.
     fn serve(&mut self, flags: &str) -> Result<(), String> {
-        self.stop();
+        self.server = None;
         let mut command = handfast(&["serve", "--listen", "127.0.0.1:0", "--data", "data"]);
         command.args(flags.split(' ')).current_dir(&self.directory).stdout(Stdio::piped());
         let mut server = command.stderr(File::create(self.directory.path().join("log")).unwrap()).spawn().unwrap();
@@ -45,15 +45,8 @@ impl TlsFixture {
             server.wait().unwrap();
             return Err(self.log());
         };
-        self.server = Some((server, address));
+        self.server = Some((guarded(server), address));
         Ok(())
-    }
-
-    fn stop(&mut self) {
-        if let Some((mut server, _)) = self.server.take() {
-            server.kill().ok();
-            server.wait().ok();
-        }
     }
 
     fn log(&self) -> String {
@@ -75,12 +68,6 @@ impl TlsFixture {
              https://{target}) && echo -n $status || echo -n 000",
             self.address()
         ))
-    }
-}
-
-impl Drop for TlsFixture {
-    fn drop(&mut self) {
-        self.stop();
     }
 }
 

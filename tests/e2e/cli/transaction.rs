@@ -89,14 +89,8 @@ async fn an_undelivered_decision_is_reported() {
     let is_attached = || server.run(&["resource", "list", "--output", "json"]).json()[0]["attached"] == true;
     until("the server can use it", is_attached);
     let mut session = Session::open(server.url()).await;
-    let Answer::Begun(begun) =
-        session.request(Ask::Begin(v1::Begin { timeout_ms: 60_000, after: String::new(), hold: false })).await
-    else {
-        panic!()
-    };
-    let gtrid = begun.gtrid;
-    let enlist = v1::Enlist { gtrid: gtrid.clone(), resource: "ledger".to_owned(), ..v1::Enlist::default() };
-    assert!(matches!(session.request(Ask::Enlist(enlist)).await, Answer::Enlisted(_)));
+    let gtrid = session.begin(60_000).await;
+    session.enlist(&gtrid).await;
     postgres.kill();
     assert!(matches!(session.request(commit(&gtrid, &["ledger"])).await, Answer::Outcome(_)));
 

@@ -357,7 +357,6 @@ fn a42_a43_acknowledgments_and_the_journal_are_exact_over_kills() {
     plant.run(&["queue", "set", "shipments@berlin", "--journal", "1d"]).done();
     acknowledge_over_faults(&plant.url(), &berlin.url(), |round| {
         let victim = if round % 2 == 0 { &mut berlin } else { &mut plant };
-        victim.kill();
-        victim.start_again();
+        victim.restart();
     });
 }

@@ -135,8 +135,7 @@ fn nightly_a_cluster_fetches_its_acknowledgments_from_a_cluster() {
         let cluster = &mut clusters[usize::from(round % 2 == 0)];
         cluster.wait_until_one_may_fail();
         let leader = cluster.leader();
-        cluster[leader].kill();
-        cluster[leader].start_again();
+        cluster[leader].restart();
     });
 }
 
@@ -161,8 +160,7 @@ fn nightly_each_request_has_one_reply_and_a_failover_ends_temporary_queues() {
     let requests = request_over_faults(&url, "prices", |_| {
         cluster.wait_until_one_may_fail();
         let leader = cluster.leader();
-        cluster[leader].kill();
-        cluster[leader].start_again();
+        cluster[leader].restart();
     });
     assert_eq!(cluster.run(&["queue", "show", "replies", "--output", "json"]).json()["arrived"], requests);
     assert!(unanswered.finish().code != Some(0) && !has_temporary(&cluster));

@@ -7,13 +7,6 @@ use tempfile::TempDir;
 use super::{Cluster, name};
 use crate::harness::{Server, copy_of, free_address, handfast};
 
-fn with_data() -> Cluster {
-    let cluster = Cluster::start();
-    cluster.run(&["queue", "create", "orders"]).done();
-    cluster.run(&["send", "orders", "first"]).done();
-    cluster
-}
-
 /// A copy that cannot be told from the original by its files, like the image of a whole disk.
 fn image_of(member: &Server) -> TempDir {
     let directory = copy_of(&member.data());
@@ -25,7 +18,7 @@ fn image_of(member: &Server) -> TempDir {
 
 #[test]
 fn p68_a_replaced_member_is_told_so_when_it_returns() {
-    let mut cluster = with_data();
+    let mut cluster = Cluster::start().with_an_order();
     let lost = cluster.leader();
     cluster[lost].kill();
     let program = cluster.program(&name(lost), &["--replace", &name(lost)]);
@@ -40,7 +33,7 @@ fn p68_a_replaced_member_is_told_so_when_it_returns() {
 
 #[test]
 fn p70_a_member_that_was_set_back_stops() {
-    let mut cluster = with_data();
+    let mut cluster = Cluster::start().with_an_order();
     let member = cluster.follower();
     cluster[member].kill();
     let image = image_of(&cluster[member]);
@@ -57,7 +50,7 @@ fn p70_a_member_that_was_set_back_stops() {
 
 #[test]
 fn p71_neither_a_copy_nor_a_clone_of_a_member_takes_part() {
-    let mut cluster = with_data();
+    let mut cluster = Cluster::start().with_an_order();
     let member = cluster.follower();
     cluster[member].kill();
     let (copy, image) = (copy_of(&cluster[member].data()), image_of(&cluster[member]));
@@ -74,7 +67,7 @@ fn p71_neither_a_copy_nor_a_clone_of_a_member_takes_part() {
 #[test]
 #[ignore = "nightly"]
 fn nightly_p83_the_backup_of_a_follower_is_a_single_server_that_others_can_join() {
-    let cluster = with_data();
+    let cluster = Cluster::start().with_an_order();
     let follower = &cluster[cluster.follower()];
     cluster.run(&["send", "orders", "second"]).done();
     follower.run(&["backup", follower.path("backup").to_str().unwrap()]).done();

@@ -255,8 +255,7 @@ fn a_return_to_earlier_definitions_is_applied_and_a_new_key_restores_nothing() {
     };
     let restart = |server: &mut Server, name: &str, text: &str| {
         configuration.write(name, text);
-        server.kill();
-        server.start_again();
+        server.restart();
     };
     restart(&mut server, "definitions.toml", &text.replace("'WriteMessage'", "'WriteMessage', 'PeekMessage'"));
     assert!(may(&server, "a", &["peek", "orders"]));
@@ -281,8 +280,7 @@ fn s48_s49_a_changed_file_restores_no_revoked_credential() {
     assert!(is_known(&server, "a"));
     server.run_all(&["user remove shop"]);
     configuration.write("definitions.toml", &format!("{text}# a comment"));
-    server.kill();
-    server.start_again();
+    server.restart();
     wait_for_log(&server, "was revoked");
     assert!(!is_known(&server, "a"));
     configuration.write("shop.key", &key("b"));
@@ -309,8 +307,7 @@ fn a_return_from_definitions_that_have_failed_halfway_is_applied() {
     let mut server = Server::start_with(&["--definitions", &configuration.write("definitions.toml", &text)]);
     for (text, is_refused) in [(&refused, true), (&text, false)] {
         configuration.write("definitions.toml", text);
-        server.kill();
-        server.start_again();
+        server.restart();
         until("it reports", || server.run(&["member", "list"]).ok().contains("definitions") == is_refused);
         assert_eq!(server.run(&["user", "list"]).ok().contains("administrators"), is_refused);
     }

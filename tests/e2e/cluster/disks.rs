@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use handfast_client::{Handfast, Message};
-use handfast_test_disks::{FileSystem, LoopDisk, Strace, say, skipped};
+use handfast_test_disks::{FileSystem, LoopDisk, Strace, or_skip, say, skipped};
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::process::Signal;
 use tokio::runtime::Runtime;
@@ -35,7 +35,7 @@ impl Fixture {
     /// Returns `None` if this host has no loop devices.
     fn start() -> Option<Fixture> {
         let disks: Result<Vec<_>, _> = (0..3).map(|_| LoopDisk::with_bytes(FileSystem::Ext4, DISK_BYTES)).collect();
-        let disks = disks.map_err(|reason| skipped("a cluster's disks", &reason)).ok()?;
+        let disks = or_skip("a cluster's disks", disks)?;
         let mut cluster = Cluster::empty(handfast, ELECTION_TIMEOUT);
         for disk in &disks {
             // The member's output stays on the host's disk.

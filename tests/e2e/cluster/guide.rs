@@ -1,6 +1,6 @@
 //! Runs the commands of `docs/operations/cluster.md` as written and in order, on hosts with TLS and users.
 
-use handfast_test_disks::skipped;
+use handfast_test_disks::or_skip;
 use rustix::process::Signal;
 
 use super::hosts::Hosts;
@@ -13,10 +13,8 @@ const HOSTS: [&str; 5] = ["alpha", "beta", "gamma", "delta", "client"];
 
 #[test]
 fn the_commands_of_the_guide_work_as_written() {
-    let mut operator = match Hosts::create(&HOSTS) {
-        Ok(hosts) => Operator::new(hosts, GUIDE),
-        Err(reason) => return skipped("the guide to clusters", &reason),
-    };
+    let Some(hosts) = or_skip("the guide to clusters", Hosts::create(&HOSTS)) else { return };
+    let mut operator = Operator::new(hosts, GUIDE);
     on_one_host(&mut operator);
 
     operator.next("handfast serve");

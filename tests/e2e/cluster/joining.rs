@@ -1,37 +1,21 @@
 //! Servers that join: with the data of the first one, over crashes, and the joins that are refused.
 
 use std::fs;
-use std::path::Path;
 
 use super::Cluster;
-use crate::harness::{Program, Run, Server, free_address, handfast, handfast_coordinator, http_get};
-
-/// A single server with one message in the queue `orders`.
-fn with_data() -> Cluster {
-    let cluster = Cluster::single(handfast);
-    cluster.run(&["queue", "create", "orders"]).done();
-    cluster.run(&["send", "orders", "first"]).done();
-    cluster
-}
-
-fn files(directory: &Path) -> Vec<String> {
-    let names = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
-    let mut names: Vec<String> = names.collect();
-    names.sort();
-    names
-}
+use crate::harness::{Program, Run, Server, file_names, free_address, handfast, handfast_coordinator, http_get};
 
 /// Starts a server that must be refused. Returns the reason, after checking that its directory has stayed empty.
 fn refused(program: Program) -> String {
     let mut server = Server::spawn(program, tempfile::tempdir().unwrap(), &free_address());
     let reason = server.wait_for_refusal();
-    assert_eq!(files(&server.data()), ["lock"], "{reason}");
+    assert_eq!(file_names(&server.data()), ["lock"], "{reason}");
     reason
 }
 
 #[test]
 fn p63_two_servers_join_with_the_data_and_the_identity_of_the_first() {
-    let mut cluster = with_data();
+    let mut cluster = Cluster::single(handfast).with_an_order();
     cluster.add(&[]);
     cluster.wait_for_members(&["a", "b"]);
     assert_eq!(cluster.list()[1]["role"], "learner", "two voters would stop when either fails");
@@ -63,7 +47,7 @@ fn three_coordinators_form_a_cluster() {
 
 #[test]
 fn a_join_that_cannot_work_is_refused_and_changes_nothing() {
-    let mut cluster = with_data();
+    let mut cluster = Cluster::single(handfast).with_an_order();
     assert!(refused(cluster.program("a", &[])).contains("the name a is taken"));
     assert!(refused(cluster.program("b", &["--name", "other"])).contains("omit --name"));
     assert!(refused(cluster.program("b", &["--replace", "nobody"])).contains("no member nobody"));
@@ -88,7 +72,7 @@ fn a_join_that_cannot_work_is_refused_and_changes_nothing() {
 
 #[test]
 fn a_join_needs_the_key_of_an_administrator() {
-    let mut cluster = with_data();
+    let mut cluster = Cluster::single(handfast).with_an_order();
     let key = |flags: &[&str]| {
         let added = cluster.run(&[&["user", "add"], flags].concat());
         added.done().lines().find_map(|line| line.strip_prefix("export HANDFAST_KEY=")).map(str::to_owned)
@@ -104,7 +88,7 @@ fn a_join_needs_the_key_of_an_administrator() {
 
 #[test]
 fn p67_a_join_is_completed_after_a_crash_at_any_step() {
-    let mut cluster = with_data();
+    let mut cluster = Cluster::single(handfast).with_an_order();
     // The first change describes the first member, and the second one admits the next.
     cluster[0].start_again_to_crash("membership-changed#2");
     cluster.members.push(Server::spawn(cluster.program("b", &[]), tempfile::tempdir().unwrap(), &free_address()));
@@ -140,8 +124,7 @@ fn nightly_a_member_starts_at_another_address_although_its_join_address_is_gone(
     // The address with which it joined now belongs to a server with an empty directory.
     cluster[0].kill();
     let _wiped = Server::start_at(cluster[0].address());
-    cluster[1].kill();
-    cluster[1].start_again();
+    cluster[1].restart();
     cluster.until("the other two elect a leader", || cluster[1].run(&["queue", "list"]).code == Some(0));
 
     // A list that includes the wiped server leads to the cluster, although a single server answers first.

@@ -71,6 +71,13 @@ impl Cluster {
         cluster
     }
 
+    /// Creates the queue `orders`, with the message `first`.
+    fn with_an_order(self) -> Cluster {
+        self.run(&["queue", "create", "orders"]).done();
+        self.run(&["send", "orders", "first"]).done();
+        self
+    }
+
     fn empty(launcher: Launcher, election_timeout: &'static str) -> Cluster {
         Cluster { members: Vec::new(), launcher, election_timeout, key: None }
     }

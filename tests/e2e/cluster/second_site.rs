@@ -9,7 +9,7 @@ use std::thread::{sleep, spawn};
 use std::time::Duration;
 
 use handfast_temp_postgres::{Options, PostgresServer};
-use handfast_test_disks::skipped;
+use handfast_test_disks::or_skip;
 use rustix::process::Signal;
 
 use super::Cluster;
@@ -45,10 +45,8 @@ fn shared_database() -> (PostgresServer, String) {
 
 #[test]
 fn the_page_leads_from_a_lost_site_to_a_running_standby() {
-    let mut operator = match Hosts::create(&["alpha", "omega"]) {
-        Ok(hosts) => Operator::new(hosts, PAGE),
-        Err(reason) => return skipped("the page about standbys", &reason),
-    };
+    let Some(hosts) = or_skip("the page about standbys", Hosts::create(&["alpha", "omega"])) else { return };
+    let mut operator = Operator::new(hosts, PAGE);
     let (postgres, url) = shared_database();
     for (host, name, text) in [("alpha", "book", TRIGGER), ("omega", "book", TRIGGER), ("omega", "held", block("toml"))]
     {

@@ -45,15 +45,11 @@ async fn prepare_relayed(follower: &Server, xid: &Xid) {
     let transaction = || Some(v1::Transaction { name: xid().map(v1::transaction::Name::Xid) });
     let content = Some(v1::new_message::Content::Body("rolled back".into()));
     let messages = vec![v1::NewMessage { queue: "shipments".into(), content, ..Default::default() }];
+    let receive =
+        v1::Receive { transaction: transaction(), queue: "orders".into(), wait_ms: 60_000, ..Default::default() };
     for ask in [
         Ask::BranchStart(v1::BranchStart { xid: xid(), timeout_ms: 600_000 }),
-        Ask::Receive(v1::Receive {
-            transaction: transaction(),
-            queue: "orders".into(),
-            wait_ms: 60_000,
-            begin: None,
-            passes_failed: false,
-        }),
+        Ask::Receive(receive),
         Ask::Send(v1::Send { transaction: transaction(), messages, ..Default::default() }),
         Ask::BranchEnd(v1::BranchEnd { xid: xid() }),
         Ask::BranchPrepare(v1::BranchPrepare { xid: xid() }),

@@ -12,5 +12,5 @@ mod srmp;
 mod stalls;
 pub mod support;
 pub mod table;
-mod webhook;
+pub mod webhook;
 mod xml_types;

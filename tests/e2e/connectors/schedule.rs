@@ -26,8 +26,7 @@ fn no_tick_repeats_with_several_processes_and_kills() {
     let mut command = schedule(&server, EACH_SECOND);
     let mut steady = [Trigger::start(&mut command), Trigger::start(&mut command)];
     kill_repeatedly(&mut command, (sized(3, 50), usize::MAX), |_| {}, || length(&server, "reports"));
-    server.kill();
-    server.start_again();
+    server.restart();
     let before = length(&server, "reports");
     steady[0].until("the ticks go on", || length(&server, "reports") > before + 1);
     for trigger in steady {

@@ -1,13 +1,13 @@
 //! Runs and kills triggers, and fills and reads their queues.
 
 use std::fs::File;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use handfast_client::{Handfast, Message, ReceiveOptions, Received};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::harness::{Server, until, wait};
+use crate::harness::{Guarded, Server, guarded, until, wait};
 
 /// A server whose queue `orders` has these messages, and retries them without a noticeable delay.
 pub fn orders(max_attempts: &str, bodies: &[&str]) -> Server {
@@ -34,7 +34,7 @@ pub fn drain(mut trigger: Command) -> Value {
 /// A running trigger whose log can be read at any time. Dropping it kills it.
 #[derive(Debug)]
 pub struct Trigger {
-    process: Child,
+    process: Guarded,
     log: tempfile::NamedTempFile,
 }
 
@@ -42,7 +42,7 @@ impl Trigger {
     pub fn start(command: &mut Command) -> Trigger {
         let log = tempfile::NamedTempFile::new().unwrap();
         let appending = File::options().append(true).open(log.path()).unwrap();
-        Trigger { process: command.stdout(Stdio::null()).stderr(appending).spawn().unwrap(), log }
+        Trigger { process: guarded(command.stdout(Stdio::null()).stderr(appending).spawn().unwrap()), log }
     }
 
     pub fn pid(&self) -> u32 {
@@ -81,14 +81,6 @@ impl Trigger {
         self.signal_stop();
         assert_eq!(wait(&mut self.process).code(), Some(0), "{}", self.log());
         self.log()
-    }
-}
-
-impl Drop for Trigger {
-    fn drop(&mut self) {
-        // It may have ended already.
-        self.process.kill().ok();
-        self.process.wait().ok();
     }
 }
 

@@ -17,7 +17,7 @@ use crate::harness::{Run, Server, free_port, sized, until};
 use crate::protection::add_keys;
 
 /// `more` continues the section.
-fn webhook(server: &Server, url: &str, more: &str) -> Command {
+pub fn webhook(server: &Server, url: &str, more: &str) -> Command {
     trigger(server, "out.toml", &format!("queue = 'orders'\n[webhook]\nurl = '{url}'\n{more}"))
 }
 

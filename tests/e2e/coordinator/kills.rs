@@ -161,8 +161,7 @@ async fn kill_at_random(world: &mut World, postgres: &mut PostgresServer, record
             2 => &mut world.south,
             _ => &mut world.coordinator,
         };
-        victim.kill();
-        victim.start_again();
+        victim.restart();
         if victim.pid() == world.coordinator.pid() {
             of_coordinator += 1;
             let recovered = audit::recovered(&world.client().await).await.unwrap();

@@ -86,8 +86,7 @@ async fn a_participant_restart_before_the_commit_rolls_back_all_branches() {
     world.north.run(&["send", "orders", "one"]).ok();
     let handfast = world.client().await;
     let tx = ship(&handfast).await;
-    world.south.kill();
-    world.south.start_again();
+    world.south.restart();
     let outcome = tx.commit().await.into_result();
     assert!(matches!(outcome, Err(NotCommitted::RolledBack { .. })), "{outcome:?}");
     until("it is over", || world.is_quiet());

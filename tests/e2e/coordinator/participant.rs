@@ -57,24 +57,10 @@ async fn work(session: &mut Session, xid: &v1::Xid) {
     let start = v1::BranchStart { xid: xid(), timeout_ms: 60_000 };
     assert!(matches!(session.request(Ask::BranchStart(start)).await, Answer::Done(_)));
     let transaction = || Some(v1::Transaction { name: Some(v1::transaction::Name::Xid(xid().unwrap())) });
-    let receive = v1::Receive {
-        transaction: transaction(),
-        queue: "orders".to_owned(),
-        wait_ms: 0,
-        begin: None,
-        passes_failed: false,
-    };
+    let receive = v1::Receive { transaction: transaction(), queue: "orders".to_owned(), ..Default::default() };
     assert!(matches!(session.request(Ask::Receive(receive)).await, Answer::Received(_)));
     let content = Some(v1::new_message::Content::Body("shipment".into()));
-    let message = v1::NewMessage {
-        queue: "shipments".to_owned(),
-        properties: None,
-        content,
-        deliver: None,
-        order_key: String::new(),
-        options: None,
-        reserved_id: String::new(),
-    };
+    let message = v1::NewMessage { queue: "shipments".to_owned(), content, ..Default::default() };
     let send = v1::Send { transaction: transaction(), messages: vec![message], ..v1::Send::default() };
     assert!(matches!(session.request(Ask::Send(send)).await, Answer::Sent(_)));
 }
@@ -82,6 +68,13 @@ async fn work(session: &mut Session, xid: &v1::Xid) {
 async fn end(session: &mut Session, xid: &v1::Xid) {
     let end = Ask::BranchEnd(v1::BranchEnd { xid: Some(xid.clone()) });
     assert!(matches!(session.request(end).await, Answer::Done(_)));
+}
+
+/// Does the work of a branch, which must vote to commit.
+async fn work_and_prepare(session: &mut Session, manager: &mut ResourceManagerClient<Channel>, xid: v1::Xid) {
+    work(session, &xid).await;
+    end(session, &xid).await;
+    assert_eq!(prepare(manager, xid).await.0, v1::PrepareVote::Commit);
 }
 
 async fn with_orders(bodies: &[&str]) -> (Server, Session, ResourceManagerClient<Channel>) {
@@ -102,8 +95,7 @@ async fn a_prepared_branch_outlives_its_client_and_its_server_and_commits_once()
     drop(session);
     assert_eq!(prepare(&mut manager, xid(1)).await.0, v1::PrepareVote::Commit);
     assert_eq!(prepare(&mut manager, xid(1)).await.0, v1::PrepareVote::Commit, "asked again");
-    server.kill();
-    server.start_again();
+    server.restart();
     let mut manager = connect(&server).await;
     assert_eq!(recover(&mut manager).await, [xid(1)]);
     assert_eq!(server.queue("orders")["in_doubt"], 1);
@@ -130,13 +122,10 @@ async fn p200_held_messages_outlive_their_server_until_the_coordinator_or_an_ope
     use v1::commit_result::Kind::{Done, Held};
     let (mut server, mut session, mut manager) = with_orders(&["one", "two", "three"]).await;
     for sequence in 1..=3 {
-        work(&mut session, &xid(sequence)).await;
-        end(&mut session, &xid(sequence)).await;
-        assert_eq!(prepare(&mut manager, xid(sequence)).await.0, v1::PrepareVote::Commit);
+        work_and_prepare(&mut session, &mut manager, xid(sequence)).await;
     }
     assert_eq!(commit_many(&mut manager, &[(1, true), (2, true), (3, false)]).await, [Held, Held, Done]);
-    server.kill();
-    server.start_again();
+    server.restart();
     let mut manager = connect(&server).await;
     // The third has the same client, so it stays behind the held ones (P210).
     assert_eq!((recover(&mut manager).await, server.bodies("shipments").len()), (vec![xid(1), xid(2)], 0));
@@ -151,9 +140,7 @@ async fn p200_held_messages_outlive_their_server_until_the_coordinator_or_an_ope
 #[tokio::test(flavor = "multi_thread")]
 async fn q1_a_prepared_branch_is_not_refused_by_a_quota() {
     let (server, mut session, mut manager) = with_orders(&["one"]).await;
-    work(&mut session, &xid(1)).await;
-    end(&mut session, &xid(1)).await;
-    assert_eq!(prepare(&mut manager, xid(1)).await.0, v1::PrepareVote::Commit);
+    work_and_prepare(&mut session, &mut manager, xid(1)).await;
     server.run(&["queue", "set", "shipments", "--quota", "1"]).ok();
     assert_eq!(commit(&mut manager, xid(1)).await.unwrap(), v1::Heuristic::None);
     assert_eq!(server.bodies("shipments"), ["shipment"]);
@@ -190,9 +177,7 @@ async fn p5_only_an_ended_branch_votes_to_commit() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_prepared_branch_rolls_back_into_its_place() {
     let (server, mut session, mut manager) = with_orders(&["one", "two"]).await;
-    work(&mut session, &xid(1)).await;
-    end(&mut session, &xid(1)).await;
-    assert_eq!(prepare(&mut manager, xid(1)).await.0, v1::PrepareVote::Commit);
+    work_and_prepare(&mut session, &mut manager, xid(1)).await;
     assert_eq!(server.bodies("orders"), ["two"]);
     assert_eq!(roll_back(&mut manager, xid(1)).await, v1::Heuristic::None);
     assert_eq!(roll_back(&mut manager, xid(1)).await, v1::Heuristic::None);
@@ -203,9 +188,7 @@ async fn a_prepared_branch_rolls_back_into_its_place() {
 #[tokio::test(flavor = "multi_thread")]
 async fn g6_an_in_doubt_branch_of_another_coordinator_is_shown() {
     let (server, mut session, mut manager) = with_orders(&["one"]).await;
-    work(&mut session, &xid(1)).await;
-    end(&mut session, &xid(1)).await;
-    prepare(&mut manager, xid(1)).await;
+    work_and_prepare(&mut session, &mut manager, xid(1)).await;
     let gtrid = id(1).to_string();
     let mut listed = server.transactions();
     let age = listed[0]["age_seconds"].take();
@@ -239,9 +222,7 @@ async fn g6_an_in_doubt_branch_of_another_coordinator_is_shown() {
 #[tokio::test(flavor = "multi_thread")]
 async fn p104_a_coordinator_hears_what_an_operator_has_forced() {
     let (server, mut session, mut manager) = with_orders(&["one"]).await;
-    work(&mut session, &xid(1)).await;
-    end(&mut session, &xid(1)).await;
-    prepare(&mut manager, xid(1)).await;
+    work_and_prepare(&mut session, &mut manager, xid(1)).await;
     server.run(&["transaction", "resolve", &id(1).to_string(), "commit", "--force"]).ok();
     assert_eq!(roll_back(&mut manager, xid(1)).await, v1::Heuristic::Commit);
     manager.forget(v1::ForgetRequest { xid: Some(xid(1)) }).await.unwrap();
@@ -254,9 +235,7 @@ async fn g6_p1_a_foreign_in_doubt_branch_is_shown_and_its_xid_can_be_reused() {
     let (server, mut session, mut manager) = with_orders(&["one"]).await;
     let xid = Xid { format_id: 77, gtrid: Gtrid::new("theirs").unwrap(), bqual: Bqual::new("b").unwrap() };
     let wire = v1::Xid::from(&xid);
-    work(&mut session, &wire).await;
-    end(&mut session, &wire).await;
-    prepare(&mut manager, wire.clone()).await;
+    work_and_prepare(&mut session, &mut manager, wire.clone()).await;
     let name = "77:746865697273:62";
     assert_eq!(server.transactions()[0]["gtrid"], name);
     let shown = server.run(&["transaction", "show", name, "--output", "json"]).json();
@@ -268,9 +247,7 @@ async fn g6_p1_a_foreign_in_doubt_branch_is_shown_and_its_xid_can_be_reused() {
     assert!(refused.refused(1).contains("not found; see: handfast transaction list"), "{refused:?}");
     assert_eq!(server.bodies("orders"), ["one"]);
     // The branch has left nothing behind, so its XID can come again.
-    work(&mut session, &wire).await;
-    end(&mut session, &wire).await;
-    assert_eq!(prepare(&mut manager, wire.clone()).await.0, v1::PrepareVote::Commit);
+    work_and_prepare(&mut session, &mut manager, wire.clone()).await;
     commit(&mut manager, wire).await.unwrap();
     assert_eq!((server.bodies("orders").len(), server.bodies("shipments").len()), (0, 1));
 }
@@ -288,8 +265,7 @@ async fn p3_the_queue_manager_remembers_who_attached_last() {
     };
     let attached = manager.attach(request(1, 3, true, false)).await.unwrap().into_inner();
     assert_eq!((attached.kind(), attached.resource_id.len()), (Kind::Attached, 16));
-    server.kill();
-    server.start_again();
+    server.restart();
     let mut manager = connect(&server).await;
     let table = [
         (request(1, 2, false, false), (Kind::Ahead, 1, 3)),

@@ -16,7 +16,6 @@ async fn crashed_at(point: &str) -> (World, String) {
     world.north.run(&["send", "orders", "one"]).ok();
     world.south.run(&["backup", "backup"]).ok();
     world.coordinator.run(&["backup", "backup"]).ok();
-    world.coordinator.kill();
     world.coordinator.start_again_to_crash(point);
     until("all are attached", || attached(&world.coordinator));
     let tx = ship(&world.client().await).await;

@@ -10,6 +10,7 @@ use rustix::process::Signal;
 use crate::crash_points::row::{Meanwhile, Process, Row, Victim};
 use crate::crash_points::trial::SHORT_SECONDS;
 use crate::crash_points::world::World;
+use crate::harness::postgres::set_standby;
 use crate::harness::{Running, Server, until, wait_for_stop};
 
 /// Long enough for the coordinator's sweep, which runs every 2 s and rolls back orphaned branches once they are 5 s
@@ -54,8 +55,7 @@ fn happen(world: &mut World, meanwhile: Meanwhile, client: &Running, postgres: &
         Meanwhile::PostgresRestored => postgres.own().restore().unwrap(),
         Meanwhile::NorthCrashes => {
             let north = world.server_mut(Process::North);
-            north.kill();
-            north.start_again();
+            north.restart();
         }
         Meanwhile::CoordinatorDown => {
             world.coordinator_mut().kill();
@@ -64,13 +64,11 @@ fn happen(world: &mut World, meanwhile: Meanwhile, client: &Running, postgres: &
             world.coordinator_mut().start_again();
         }
         Meanwhile::CoordinatorCrashes => {
-            world.coordinator_mut().kill();
-            world.coordinator_mut().start_again();
+            world.coordinator_mut().restart();
             until("nothing is in doubt", || world.is_quiet());
         }
         Meanwhile::CoordinatorWaits => {
-            world.coordinator_mut().kill();
-            world.coordinator_mut().start_again();
+            world.coordinator_mut().restart();
             let problem = || world.transactions()[0]["branches"][0]["error"].as_str().map(str::to_owned);
             until("SQLite is busy", || problem().is_some_and(|problem| problem.ends_with("did not answer in time")));
         }
@@ -115,14 +113,6 @@ fn fail_next_sync(pid: u32) -> std::process::Child {
     tracer
 }
 
-/// If `waits`, PostgreSQL waits after each flush of a transaction for a standby that does not exist.
-pub fn wait_for_standby(postgres: &Postgres<'_>, waits: bool) {
-    let standby = if waits { "nobody" } else { "" };
-    postgres.server().psql(&format!("alter system set synchronous_standby_names = '{standby}'")).unwrap();
-    postgres.server().psql("select pg_reload_conf()").unwrap();
-    until("PostgreSQL knows", || postgres.server().psql("show synchronous_standby_names").unwrap() == standby);
-}
-
 /// Kills the client or PostgreSQL while the client's PREPARE or COMMIT is flushed and waits for the standby.
 pub fn kill_inside(world: &World, victim: Victim, client: Running, postgres: &mut Postgres<'_>) -> Option<Running> {
     let waiting = format!(
@@ -142,7 +132,7 @@ pub fn kill_inside(world: &World, victim: Victim, client: Running, postgres: &mu
             Some(client)
         }
     };
-    wait_for_standby(postgres, false);
+    set_standby(postgres.server(), "");
     client
 }
 

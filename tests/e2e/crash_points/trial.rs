@@ -5,9 +5,10 @@ use rustix::process::Signal;
 
 use crate::crash_points::client::{self, ClientOutcome};
 use crate::crash_points::damage;
-use crate::crash_points::meanwhile::{Postgres, kill_inside, suspend_and_inject, wait_for_standby};
+use crate::crash_points::meanwhile::{Postgres, kill_inside, suspend_and_inject};
 use crate::crash_points::row::{Damage, Meanwhile, Outcome, Process, Row, Scenario};
 use crate::crash_points::world::{Found, World};
+use crate::harness::postgres::set_standby;
 use crate::harness::{Running, until};
 
 /// Timeouts for a transaction that is to end in time, and for one that is not. The latter must reach its crash point
@@ -35,7 +36,7 @@ pub fn try_row(number: usize, row: &Row, shared: &PostgresServer) -> Outcome {
         world.send_order(&["--ttbr", &format!("{SHORT_SECONDS}s")]);
     }
     if let Scenario::Inside(_) = row.scenario {
-        wait_for_standby(&postgres, true);
+        set_standby(postgres.server(), "nobody");
     }
     let mut client = Some(start_client(&mut world, row));
     if let Scenario::Inside(victim) = row.scenario {

@@ -2,10 +2,9 @@
 //! number of kills per run.
 
 use handfast_temp_mariadb::MariadbServer;
-use handfast_temp_postgres::{Options, PostgresServer};
 use handfast_test_disks::memory_directory;
 
-use super::{crash_test, variable, wrong};
+use super::{crash_test, postgres, variable, wrong};
 
 const BATCHES: [&str; 2] = ["--batch", "100"];
 const KEYS: [&str; 4] = ["--keys", "100", "--workers", "16"];
@@ -24,10 +23,6 @@ fn holds(modes: &[&[&str]]) {
     }
     let keys = report["verdicts"].as_array().unwrap().iter().find(|verdict| verdict["id"] == "A41").unwrap();
     assert_eq!(keys["judged"].as_u64().unwrap() >= valid, args.contains(&"--keys"), "{keys}");
-}
-
-fn postgres() -> PostgresServer {
-    PostgresServer::start(Options::default()).unwrap()
 }
 
 #[test]

@@ -2,10 +2,9 @@
 //! commits are printed and not judged, because they depend on the load of the host.
 
 use handfast_temp_mariadb::MariadbServer;
-use handfast_temp_postgres::{Options, PostgresServer};
 use handfast_test_disks::memory_directory;
 
-use super::{crash_test, variable, wrong};
+use super::{crash_test, postgres, variable, wrong};
 use crate::harness::{Run, handfast, sized};
 
 fn holds(fault: &str, args: &[&str]) {
@@ -25,10 +24,6 @@ fn holds(fault: &str, args: &[&str]) {
     assert!(number("failovers") > 0, "{cluster:#}");
     assert_eq!(number("reads_checked") > 0, fault != "kill", "{cluster:#}");
     assert_eq!(cluster["gaps_ms"]["each"].as_array().unwrap().len() as u64, number("faults"));
-}
-
-fn postgres() -> PostgresServer {
-    PostgresServer::start(Options::default()).unwrap()
 }
 
 #[test]

@@ -63,6 +63,10 @@ fn wrong(report: &Value) -> Vec<&Value> {
         .collect()
 }
 
+fn postgres() -> PostgresServer {
+    PostgresServer::start(Options::default()).unwrap()
+}
+
 fn variable(name: &str, default: &str) -> String {
     std::env::var(name).unwrap_or_else(|_| default.to_owned())
 }

@@ -1,7 +1,6 @@
 //! `handfast crash-test --plan`, with triggers and shell scripts as the application.
 
 use std::fs;
-use std::path::Path;
 use std::process::{Command, Stdio};
 
 use handfast_test_disks::memory_directory;
@@ -9,7 +8,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::{PROGRAM, crash_test};
-use crate::harness::until;
+use crate::harness::{processes_in, until};
 
 const INPUT: &str = "inputs = [{ queue = 'orders', file = 'orders.csv' }]\n";
 
@@ -32,13 +31,6 @@ fn run(dir: &TempDir, kills: &str) -> (Option<i32>, Value) {
     let result = crash_test(dir.path(), &["--plan", "plan.toml", "--kills", kills, "--seed", "1"]);
     assert_eq!(processes_in(dir.path()), 0);
     result
-}
-
-/// The number of processes whose working directory is in `dir`.
-fn processes_in(dir: &Path) -> usize {
-    let directories =
-        fs::read_dir("/proc").unwrap().filter_map(|entry| fs::read_link(entry.ok()?.path().join("cwd")).ok());
-    directories.filter(|directory| directory.starts_with(dir)).count()
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Runs the commands of `docs/guides/directory.md` as written and in order, on hosts with TLS.
 
-use handfast_test_disks::skipped;
+use handfast_test_disks::or_skip;
 
 use crate::cluster::hosts::Hosts;
 use crate::cluster::operator::Operator;
@@ -16,10 +16,10 @@ fn wait_for(operator: &Operator, host: &str, command: &str, text: &str) {
 
 #[test]
 fn the_commands_of_the_guide_work_as_written() {
-    let mut operator = match Hosts::create(&["hq", "berlin", "till", "paris"]) {
-        Ok(hosts) => Operator::new(hosts, GUIDE),
-        Err(reason) => return skipped("the guide to directories", &reason),
+    let Some(hosts) = or_skip("the guide to directories", Hosts::create(&["hq", "berlin", "till", "paris"])) else {
+        return;
     };
+    let mut operator = Operator::new(hosts, GUIDE);
     let samples = GUIDE.split("```text\n").skip(1).map(|rest| rest.split_once("```").unwrap().0);
     let [found, route, reports] = Vec::from_iter(samples)[..] else { panic!("the guide has other samples") };
     operator.next("handfast serve");

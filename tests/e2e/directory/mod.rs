@@ -154,8 +154,7 @@ impl Machines {
     }
 
     fn restart(&mut self, name: &str) {
-        self.server(name).kill();
-        self.server(name).start_again();
+        self.server(name).restart();
     }
 
     /// The number of messages or their `bytes` in a queue, which need not exist.

@@ -1,6 +1,6 @@
 //! Routes change with the topology and with what is down.
 
-use handfast_test_disks::skipped;
+use handfast_test_disks::or_skip;
 
 use super::{BATCH, FIGURE_ROUTING, Machines, body, send};
 use crate::cluster::hosts::Hosts;
@@ -117,10 +117,11 @@ fn waiting_messages_follow_a_machine_that_roams() {
 #[ignore = "nightly: a silent link is down only after 10 seconds"]
 fn nightly_r7_a_link_between_hosts_with_tls_and_users_goes_silent() {
     const HALF: usize = 5_000;
-    let mut operator = match Hosts::create(&["a", "b", "c", "d", "stranger"]) {
-        Ok(hosts) => Operator::new(hosts, ""),
-        Err(reason) => return skipped("a link between hosts goes silent", &reason),
+    let Some(hosts) = or_skip("a link between hosts goes silent", Hosts::create(&["a", "b", "c", "d", "stranger"]))
+    else {
+        return;
     };
+    let mut operator = Operator::new(hosts, "");
     for host in operator.hosts.names {
         operator.serve(host, host, "exec handfast serve --data data --listen 0.0.0.0:1801");
     }

@@ -4,6 +4,7 @@
 
 pub mod daemon;
 mod json;
+pub mod postgres;
 mod process;
 pub mod rabbitmq;
 mod server;
@@ -15,7 +16,10 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 pub use json::{each, plain, sorted};
-pub use process::{Run, Running, crash_point, handfast, handfast_coordinator, memory_of, program, wait, wait_for_stop};
+pub use process::{
+    Guarded, Run, Running, crash_point, guarded, handfast, handfast_coordinator, memory_of, processes_in, program,
+    wait, wait_for_stop,
+};
 pub use server::{Launcher, Program, Server, copy_of, free_address, free_port, ready_line};
 
 /// The timeout of a wait, generous enough for a busy host.
@@ -58,4 +62,12 @@ pub fn try_http_get(address: &str, path: &str) -> std::io::Result<String> {
 pub fn mode(path: &Path) -> u32 {
     use std::os::unix::fs::PermissionsExt;
     std::fs::metadata(path).expect("it is there").permissions().mode() & 0o777
+}
+
+/// The names in a directory, in alphabetical order.
+pub fn file_names(directory: &Path) -> Vec<String> {
+    let entries = std::fs::read_dir(directory).unwrap();
+    let mut names = Vec::from_iter(entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()));
+    names.sort();
+    names
 }

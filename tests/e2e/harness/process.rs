@@ -1,7 +1,10 @@
 //! Runs the programs under test, and waits for their output, their end or their crash point.
 
+use std::fs::DirEntry;
 use std::io::{Read, Write};
+use std::mem::DropGuard;
 use std::os::unix::process::ExitStatusExt;
+use std::path::Path;
 use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
@@ -101,10 +104,21 @@ impl Run {
     }
 }
 
+/// A process that is killed when it is dropped.
+pub type Guarded = DropGuard<Child, fn(Child)>;
+
+pub fn guarded(process: Child) -> Guarded {
+    DropGuard::new(process, |mut process| {
+        // It may have ended already.
+        process.kill().ok();
+        process.wait().ok();
+    })
+}
+
 /// A command that runs on while the test feeds, kills or watches it. Killed when it is dropped.
 #[derive(Debug)]
 pub struct Running {
-    process: Child,
+    process: Guarded,
     pub stdin: Option<ChildStdin>,
 }
 
@@ -113,7 +127,7 @@ impl Running {
         let command = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut process = command.spawn().expect("the program can be started");
         let stdin = process.stdin.take();
-        Running { process, stdin }
+        Running { process: guarded(process), stdin }
     }
 
     pub fn pid(&self) -> u32 {
@@ -171,14 +185,6 @@ impl Running {
     }
 }
 
-impl Drop for Running {
-    fn drop(&mut self) {
-        // It may have ended already.
-        self.process.kill().ok();
-        self.process.wait().ok();
-    }
-}
-
 /// The end of a process that is about to end.
 pub fn wait(process: &mut Child) -> ExitStatus {
     let mut status = None;
@@ -219,4 +225,10 @@ pub fn memory_of(pid: u32) -> (u64, u64) {
         value.trim().trim_end_matches(" kB").parse::<u64>().unwrap() << 10
     };
     (field("VmRSS:"), field("VmHWM:"))
+}
+
+/// The number of processes whose working directory is in `directory`.
+pub fn processes_in(directory: &Path) -> usize {
+    let working = |entry: std::io::Result<DirEntry>| entry.ok()?.path().join("cwd").read_link().ok();
+    std::fs::read_dir("/proc").unwrap().filter_map(working).filter(|cwd| cwd.starts_with(directory)).count()
 }

@@ -138,6 +138,12 @@ impl Server {
         std::mem::replace(&mut self.directory, tempfile::tempdir().expect("a temporary directory"))
     }
 
+    /// Kills it, and starts it again on the same directory and port.
+    pub fn restart(&mut self) {
+        self.kill();
+        self.start_again();
+    }
+
     /// Kills it, and starts a queue manager with these flags on the same directory and another port.
     pub fn restart_with(self, flags: &[&str]) -> Server {
         Server::launch(Program::with(flags), self.into_directory(), &free_address(), None)
@@ -238,6 +244,12 @@ impl Server {
         self.run(&Vec::from_iter(line.split(' ')))
     }
 
+    /// The output of such a command as JSON.
+    #[track_caller]
+    pub fn json(&self, line: &str) -> Value {
+        self.run_line(&format!("{line} --output json")).json()
+    }
+
     /// Runs such commands, none of which may fail.
     #[track_caller]
     pub fn run_all(&self, lines: &[&str]) {
@@ -304,6 +316,11 @@ impl Server {
     pub fn arrived(&self, queue: &str, count: usize) -> Vec<Value> {
         until(&format!("{queue} has {count} messages"), || self.queue(queue)["messages"] == count);
         self.run(&["peek", queue, "--count", "100", "--output", "json"]).json().as_array().unwrap().clone()
+    }
+
+    #[track_caller]
+    pub fn wait_for_bodies(&self, queue: &str, bodies: &[&str]) {
+        until(&format!("{queue} has {bodies:?}"), || self.bodies(queue) == bodies);
     }
 
     /// The bodies of what is in a queue.

@@ -67,20 +67,31 @@ impl Session {
     /// Returns the transaction's id too.
     pub async fn at_commit_point(url: String) -> (Session, String) {
         let mut session = Session::open(url).await;
-        let Answer::Begun(begun) =
-            session.request(Ask::Begin(v1::Begin { timeout_ms: 60_000, after: String::new(), hold: false })).await
-        else {
-            panic!("it begins")
-        };
-        let gtrid = begun.gtrid;
-        let enlist = v1::Enlist { gtrid: gtrid.clone(), resource: "ledger".to_owned(), ..v1::Enlist::default() };
-        assert!(matches!(session.request(Ask::Enlist(enlist)).await, Answer::Enlisted(_)));
-        let transaction = Some(v1::Transaction { name: Some(v1::transaction::Name::Gtrid(gtrid.clone())) });
-        let receive =
-            v1::Receive { transaction, queue: "orders".to_owned(), wait_ms: 0, begin: None, passes_failed: false };
-        assert!(matches!(session.request(Ask::Receive(receive)).await, Answer::Received(_)));
+        let gtrid = session.begin(60_000).await;
+        session.enlist(&gtrid).await;
+        session.receive(&gtrid).await;
         assert!(matches!(session.request(commit(&gtrid, &[])).await, Answer::Go(_)));
         (session, gtrid)
+    }
+
+    /// Returns the id of the new transaction.
+    pub async fn begin(&mut self, timeout_ms: u64) -> String {
+        let begin = v1::Begin { timeout_ms, ..v1::Begin::default() };
+        let Answer::Begun(begun) = self.request(Ask::Begin(begin)).await else { panic!("it begins") };
+        begun.gtrid
+    }
+
+    /// Enlists the database `ledger`.
+    pub async fn enlist(&mut self, gtrid: &str) {
+        let enlist = v1::Enlist { gtrid: gtrid.to_owned(), resource: "ledger".to_owned(), ..v1::Enlist::default() };
+        assert!(matches!(self.request(Ask::Enlist(enlist)).await, Answer::Enlisted(_)));
+    }
+
+    /// Receives a message of the queue `orders`.
+    pub async fn receive(&mut self, gtrid: &str) {
+        let transaction = Some(v1::Transaction { name: Some(v1::transaction::Name::Gtrid(gtrid.to_owned())) });
+        let receive = v1::Receive { transaction, queue: "orders".to_owned(), ..v1::Receive::default() };
+        assert!(matches!(self.request(Ask::Receive(receive)).await, Answer::Received(_)));
     }
 
     async fn welcomed(

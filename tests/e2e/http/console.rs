@@ -240,8 +240,7 @@ fn dead_letters_that_differ_in_values_are_one_group() {
         assert_eq!(request(&server, &format!("DELETE /v1/transactions/{transaction}"), &blame).status, 200);
     }
     until("all are dead-lettered", || server.queue("dead-letter")["messages"] == 4);
-    server.kill();
-    server.start_again();
+    server.restart();
     let groups = server.run(&["dead-letter", "groups", "--output", "json"]).json();
     let found: Vec<String> =
         groups.as_array().unwrap().iter().map(|group| format!("{} {}", group["messages"], group["error"])).collect();

@@ -339,8 +339,7 @@ async fn the_overview_of_very_many_queues_has_their_alerts() {
     }
     server.run_all(&["queue create zebra --quota-messages 1", "send zebra one"]);
     // The first sample comes soon after the start. Later ones are up to a minute apart.
-    server.kill();
-    server.start_again();
+    server.restart();
     let (ann, shop) = (Visitor::added(&server, &["ann", "--administrator"]), Visitor::added(&server, &["shop"]));
     until("a sample is taken", || ann.page("").contains("Messages</span> <b>1<"));
     ann.sees("", &["zebra is full"]);

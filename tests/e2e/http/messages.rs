@@ -139,8 +139,7 @@ fn an_unfinished_transaction_is_rolled_back() {
     assert!(code == "ROLLED_BACK" && detail.contains(ends), "{detail}");
 
     let (_, id) = receive(&server, "orders");
-    server.kill();
-    server.start_again();
+    server.restart();
     let (code, detail) = request(&server, &format!("POST /v1/transactions/{id}/commit"), "").refused(409);
     assert!(code == "ROLLED_BACK" && detail.contains("rolled back"), "{detail}");
     assert_eq!(server.bodies("orders"), ["1"]);

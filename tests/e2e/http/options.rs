@@ -13,10 +13,6 @@ use crate::http::{HttpResponse, request, request_with, start};
 const SEND: &str = "POST /v1/queues/orders/messages";
 const MANY: &str = "content-type: application/vnd.handfast+json\r\n";
 
-fn with_queue() -> Server {
-    Server::start().with_queues(&["orders"])
-}
-
 fn peek(server: &Server, queue: &str) -> Value {
     request(server, &format!("GET /v1/queues/{queue}/messages"), "").json()
 }
@@ -34,7 +30,7 @@ fn begin(server: &Server) -> (String, String) {
 
 #[test]
 fn a_peek_waits_for_a_message() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     let peek = |wait: &str| request(&server, &format!("GET /v1/queues/orders/messages?wait={wait}"), "");
     assert_eq!((peek("10ms").json(), peek("61s").status), (json!([]), 400));
     request(&server, &format!("{SEND}?after=200ms"), "1");
@@ -44,7 +40,7 @@ fn a_peek_waits_for_a_message() {
 
 #[test]
 fn a_message_is_scheduled_and_cancelled() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     let id = first_id(&request(&server, &format!("{SEND}?after=1h"), "1"));
     let due = peek(&server, "orders+later")[0]["deliver_at"].as_str().unwrap().parse::<Timestamp>().unwrap();
     let local = Timestamp(due.0 + 3_600_000).to_string().replace('Z', "+01:00");
@@ -60,7 +56,7 @@ fn a_message_is_scheduled_and_cancelled() {
 
 #[test]
 fn a_transaction_schedules_and_cancels_with_its_commit() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     let cancel = format!(
         "DELETE /v1/queues/orders/messages/{}",
         first_id(&request(&server, &format!("{SEND}?after=1h"), "old"))
@@ -91,7 +87,7 @@ fn a_transaction_schedules_and_cancels_with_its_commit() {
 
 #[test]
 fn every_route_refuses_what_its_description_does_not_name() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     let description = request(&server, "GET /v1/openapi.json", "").json();
     let mut routes = 0;
     for (path, operations) in description["paths"].as_object().unwrap() {
@@ -117,7 +113,7 @@ fn every_route_refuses_what_its_description_does_not_name() {
 
 #[test]
 fn options_that_repeat_conflict_or_have_no_effect_are_refused() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     let ((id, _), (_, other)) = (begin(&server), begin(&server));
     let (send, commit) = (|query: &str| format!("{SEND}{query}"), format!("POST /v1/transactions/{id}/commit"));
     let table = [
@@ -145,7 +141,7 @@ fn options_that_repeat_conflict_or_have_no_effect_are_refused() {
 
 #[test]
 fn a_message_that_is_sent_again_keeps_every_property() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     server.run(&["queue", "create", "copies"]).ok();
     let mut request = b"POST /v1/queues/orders/messages?after=1h HTTP/1.0\r\nhandfast-label: Zo\xEB\r\n".to_vec();
     request.extend(b"handfast-priority: 5\r\nhandfast-ttbr: 1d\r\nhandfast-drop-expired: true\r\nhandfast-correlation-id: \xFF\r\n");
@@ -176,7 +172,7 @@ fn a_message_that_is_sent_again_keeps_every_property() {
 
 #[test]
 fn a_compressed_body_is_decompressed_within_the_limit() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     let gzip = |plain: &[u8]| {
         let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
         encoder.write_all(plain).and_then(|()| encoder.finish()).unwrap()
@@ -196,7 +192,7 @@ fn a_compressed_body_is_decompressed_within_the_limit() {
 
 #[test]
 fn a_waiting_receive_ends_with_401_when_its_key_is_dropped() {
-    let server = with_queue();
+    let server = Server::start().with_queues(&["orders"]);
     let key = format!("authorization: Bearer {}\r\n", server.add_user(&["shop"]));
     server.run(&["queue", "grant", "orders", "shop", "ReceiveMessage"]).ok();
     let mut waiting = start(&server, "POST /v1/queues/orders/receive?wait=60s", &key, b"");

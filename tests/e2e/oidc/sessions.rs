@@ -17,11 +17,9 @@ fn begin() -> Ask {
 /// Returns a session that holds a message, and the id of its transaction.
 async fn holding(server: &Server, token: &str) -> (Session, String) {
     let mut session = Session::upgraded_with(server.address(), &bearer(token)).await;
-    let Answer::Begun(begun) = session.request(begin()).await else { panic!("it begins") };
-    let transaction = Some(v1::Transaction { name: Some(v1::transaction::Name::Gtrid(begun.gtrid.clone())) });
-    let receive = v1::Receive { transaction, queue: "orders".to_owned(), ..v1::Receive::default() };
-    assert!(matches!(session.request(Ask::Receive(receive)).await, Answer::Received(_)));
-    (session, begun.gtrid)
+    let gtrid = session.begin(600_000).await;
+    session.receive(&gtrid).await;
+    (session, gtrid)
 }
 
 #[test]

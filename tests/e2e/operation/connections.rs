@@ -126,8 +126,7 @@ async fn a_prepared_branch_is_named_and_outlives_its_connection() {
     assert_eq!(each(&json(&server, &["connection", "list", "--held-for", "0s"]), "protocol"), ["grpc"]);
 
     handfast.close_connection(&own.id).await.unwrap();
-    server.kill();
-    server.start_again();
+    server.restart();
     assert_eq!(json(&server, &["queue", "held", "orders"])[0], held[0]);
     // The new process gives the number of the old connection to another one.
     let others = [Handfast::connect(&server.url()).await.unwrap(), Handfast::connect(&server.url()).await.unwrap()];

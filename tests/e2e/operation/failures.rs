@@ -48,8 +48,7 @@ async fn a_retrying_message_shows_its_error_to_those_who_may_peek() {
     }
     // This moves the message to `orders+later`.
     assert_eq!(handfast.receive("orders", Duration::ZERO).await.unwrap(), None);
-    server.kill();
-    server.start_again();
+    server.restart();
     assert!(server.run(&["queue", "show", "orders"]).ok().contains(error));
 }
 

@@ -164,8 +164,7 @@ async fn one_message_is_removed_and_no_other() {
     assert_eq!(request(&server, &format!("DELETE /v1/dead-letters/{dead}"), "").json(), json!({"discarded": 1}));
     assert!(server.run(&["dead-letter", "discard", dead]).refused(1).contains("no dead letter"));
 
-    server.kill();
-    server.start_again();
+    server.restart();
     assert_eq!([json(&server, &["find", "order"]), json(&server, &["dead-letter", "groups"])], [json!([]), json!([])]);
     assert_eq!(server.bodies("orders"), ["held", "kept"]);
 }

@@ -27,8 +27,7 @@ async fn a_postponed_message_keeps_its_order_and_its_delay_over_a_kill() {
     let shown = &json(&server, &["peek", "orders"])[0];
     assert!(shown["failures"] == 0 && shown["next_try_at"].is_string(), "{shown}");
 
-    server.kill();
-    server.start_again();
+    server.restart();
     let handfast = Handfast::connect(&server.url()).await.unwrap();
     assert_eq!(handfast.receive("orders", Duration::ZERO).await.unwrap(), None);
     assert_eq!(json(&server, &["queue", "retry", "orders"]), json!({"queue": "orders", "retried": 1}));

@@ -138,8 +138,7 @@ fn s22_a_key_ends_when_it_is_dropped_or_its_user_is_removed() {
     server.run_line("send orders administrator --sign clerk.key").ok();
     server.run_line(&format!("user drop-signing-key shop {shop}")).ok();
     server.run_line("user remove clerk").done();
-    server.kill();
-    server.start_again();
+    server.restart();
 
     assert_refused(&run_as(&server, "shop", "send orders late --sign shop.key"), "not a current signing key of shop");
     assert_refused(&server.run_line("send orders late --sign clerk.key"), "not a current signing key");

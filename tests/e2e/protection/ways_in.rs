@@ -143,8 +143,7 @@ fn s22_a_delivery_is_checked_for_its_sources_user() {
     create(&berlin, "orders --require both");
     let mut plant = start_plant(&berlin);
     plant.program.variables.push(("HANDFAST_PASSWORD_BERLIN".to_owned(), access_key(&berlin, "shop")));
-    plant.kill();
-    plant.start_again();
+    plant.restart();
     copy(&berlin, &plant, &["shop.key", "clerk.key", "payroll.pub"]);
     for flags in ["--encrypt-to payroll.pub", "--sign clerk.key --encrypt-to payroll.pub", "--sign shop.key"] {
         plant.run_line(&format!("send orders@berlin bad {flags} --acknowledge failures --acknowledge-to acks")).done();

@@ -9,7 +9,7 @@ use crate::cli::terminal::at_terminal;
 use crate::harness::{Running, Server, handfast, http_get, until};
 use crate::http::request;
 use crate::trigger::sqlite::with_ledger;
-use crate::trigger::{run, summary, write};
+use crate::trigger::{problem, run, summary, write};
 
 const ORDERS: u32 = 200;
 const STATEMENTS: [&str; 1] = ["insert into booking (id) values (:id)"];
@@ -66,10 +66,6 @@ fn a_joint_backup_restores_consistently() {
     assert_eq!(restored.queue("orders")["messages"], 0);
     assert_eq!(restored.bodies("shipments"), orders);
     assert_eq!(restored.run(&["transaction", "list", "--output", "json"]).json(), json!([]));
-}
-
-fn problem(server: &Server) -> String {
-    server.run(&["resource", "list", "--output", "json"]).json()[0]["problem"].as_str().unwrap().to_owned()
 }
 
 fn refuses_an_incomplete_log(restored: &Server, missing: u32) {

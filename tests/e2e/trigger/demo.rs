@@ -13,7 +13,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::harness::{Run, Running, handfast, sized, until};
+use crate::harness::{Run, Running, handfast, processes_in, sized, until};
 
 /// The private PostgreSQL runs as another user if the test is root.
 fn temporary_folder() -> TempDir {
@@ -130,23 +130,15 @@ fn an_audit_that_does_not_add_up_fails() {
     }
 }
 
-/// Processes that work below this folder.
-fn processes_in(temporary: &TempDir) -> usize {
-    let works_there = |entry: std::io::Result<std::fs::DirEntry>| {
-        entry.and_then(|entry| entry.path().join("cwd").read_link()).is_ok_and(|cwd| cwd.starts_with(temporary))
-    };
-    Path::new("/proc").read_dir().unwrap().map(works_there).filter(|there| *there).count()
-}
-
 #[test]
 fn a_signal_stops_all_processes_and_leaves_no_file() {
     let temporary = temporary_folder();
     let demo = Running::start(&mut demo(&temporary, &["--postgres", "--rows", "100000"]));
     // Server, import, trigger, and the processes of PostgreSQL.
-    until("everything runs", || processes_in(&temporary) > 6);
+    until("everything runs", || processes_in(temporary.path()) > 6);
     demo.signal(Signal::INT);
     let run = demo.end();
     assert_eq!(run.refused(1), "error: stopped before the end\n");
-    until("all processes have ended", || processes_in(&temporary) == 0);
+    until("all processes have ended", || processes_in(temporary.path()) == 0);
     wait_until_empty(&temporary);
 }

@@ -74,8 +74,7 @@ fn a_trigger_survives_a_server_restart_and_stops_gracefully() {
     let trigger = Running::start(&mut server.command(&["trigger", "run", "trigger.toml"]));
     server.run(&["send", "orders", "first"]).ok();
     until("the first is sent on", || server.queue("shipments")["messages"] == 1);
-    server.kill();
-    server.start_again();
+    server.restart();
     server.run(&["send", "orders", "second"]).ok();
     until("the second is sent on", || server.queue("shipments")["messages"] == 2);
     trigger.signal(Signal::TERM);

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use serde_json::json;
-use tokio_postgres::NoTls;
 
+use crate::harness::postgres::connect;
 use crate::harness::{Run, Running, Server};
 use crate::trigger::postgres::{MODES, with_ledger};
 use crate::trigger::{dead_letters, sqlite};
@@ -90,8 +90,7 @@ fn p22_a_wait_for_a_lock_never_counts() {
     for setting in ["0", "300ms"] {
         let (server, database) = with_ledger(&[], "create table total (orders int); insert into total values (0)");
         let runtime = tokio::runtime::Runtime::new().unwrap();
-        let (other, connection) = runtime.block_on(tokio_postgres::connect(&database.url(), NoTls)).unwrap();
-        runtime.spawn(connection);
+        let other = runtime.block_on(connect(&database.url())).unwrap();
         runtime.block_on(other.batch_execute("begin; update total set orders = 0")).unwrap();
         database.psql(&format!("alter role handfast set statement_timeout = '{setting}'")).unwrap();
         start(&server, &["update total set orders = orders + :id"]);
@@ -110,8 +109,7 @@ fn p22_a_wait_for_a_lock_never_counts() {
 fn p22_a_wait_for_an_altered_table_never_counts() {
     let (server, database) = with_ledger(&[], SCHEMA);
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    let (other, connection) = runtime.block_on(tokio_postgres::connect(&database.url(), NoTls)).unwrap();
-    runtime.spawn(connection);
+    let other = runtime.block_on(connect(&database.url())).unwrap();
     runtime.block_on(other.batch_execute("begin; alter table booking add note text")).unwrap();
     start(&server, &["insert into booking values (:id)"]);
     let trigger = Running::start(&mut server.command(&RUN));
@@ -129,8 +127,7 @@ fn p22_work_that_mostly_waited_never_counts_whatever_it_did_last() {
     let hold = |lock: i32| {
         let url = database.url();
         runtime.spawn(async move {
-            let (other, connection) = tokio_postgres::connect(&url, NoTls).await.unwrap();
-            tokio::spawn(connection);
+            let other = connect(&url).await.unwrap();
             for _ in 0..20 {
                 other
                     .batch_execute(&format!("begin; select pg_advisory_xact_lock({lock}), pg_sleep(0.4); commit"))
@@ -159,8 +156,7 @@ fn p22_many_short_waits_for_locks_never_count() {
     let (server, database) = with_ledger(&[], schema);
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let hold = |part: i32| {
-        let (other, connection) = runtime.block_on(tokio_postgres::connect(&database.url(), NoTls)).unwrap();
-        runtime.spawn(connection);
+        let other = runtime.block_on(connect(&database.url())).unwrap();
         let held = format!("begin; update total set orders = 0 where part = {part}");
         runtime.block_on(other.batch_execute(&held)).unwrap();
         other

@@ -139,8 +139,7 @@ fn p229_messages_wait_while_a_table_cannot_roll_back() {
     let resource = |server: &Server| server.run_line("resource list --output json").json()[0].take();
     let is_refused = |resource: &serde_json::Value| resource["problem"].to_string().contains("`shop`.`history`");
     until("the health check fails", || is_refused(&resource(&server)));
-    server.kill();
-    server.start_again();
+    server.restart();
     until("the attach is followed by the refusal", || {
         let resource = resource(&server);
         assert_eq!(resource["attached"], false);

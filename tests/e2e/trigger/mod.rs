@@ -93,3 +93,8 @@ fn dead_letters(server: &Server) -> Vec<[String; 4]> {
     let words = |letter: &Value| ["body", "reason", "attempts", "error"].map(|name| plain(&letter[name]));
     found.as_array().unwrap().iter().map(words).collect()
 }
+
+/// Why the server cannot use its only resource.
+fn problem(server: &Server) -> String {
+    server.json("resource list")[0]["problem"].as_str().unwrap().to_owned()
+}

@@ -6,11 +6,12 @@ use handfast_temp_postgres::{Account, Options, PostgresServer, run};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
-use tokio_postgres::{NoTls, SimpleQueryMessage};
+use tokio_postgres::SimpleQueryMessage;
 
 use super::postgres::MODES;
 use super::{with_queues, write};
 use crate::harness::daemon::Daemon;
+use crate::harness::postgres::connect;
 use crate::harness::{Running, free_port, until};
 
 const POOLED: &str = "a connection pooler in transaction or statement mode";
@@ -66,8 +67,7 @@ impl Pooler {
 /// Clients that keep the pool busy. One ends only if it has found `count` above zero, or if its query has failed.
 fn application(runtime: &Runtime, pooler: &Pooler, count: &str, clients: usize) -> Vec<JoinHandle<()>> {
     let client = |_| {
-        let (client, connection) = runtime.block_on(tokio_postgres::connect(&pooler.url(), NoTls)).unwrap();
-        runtime.spawn(connection);
+        let client = runtime.block_on(connect(&pooler.url())).unwrap();
         let query = format!("select ({count}), pg_sleep(0.01)");
         runtime.spawn(async move {
             while let Ok([_, SimpleQueryMessage::Row(row), _]) = client.simple_query(&query).await.as_deref()

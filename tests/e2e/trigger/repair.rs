@@ -3,15 +3,11 @@
 use serde_json::Value;
 
 use super::postgres::with_ledger;
-use super::{dead_letters, write};
+use super::{dead_letters, problem, write};
 use crate::harness::{Running, Server, http_get, until};
 use crate::http::{receive, request};
 
 const BOOK: &[&str] = &["insert into booking values (:id)"];
-
-fn problem(server: &Server) -> String {
-    server.run_line("resource list --output json").json()[0]["problem"].as_str().unwrap().to_owned()
-}
 
 /// Takes a step of `within` over HTTP, and returns its SQL.
 fn within(server: &Server, id: &str, step: &str) -> String {
@@ -44,8 +40,7 @@ fn p145_a_dropped_marker_holds_its_key_until_an_operator_decides() {
     assert!(server.run_line("resource add ledger --sqlite ledger.db").refused(1).contains("were dropped"));
     assert!(server.run_line("resource repair ledger --schema other").refused(1).contains("only PostgreSQL"));
     assert_eq!(request(&server, "POST /v1/resources/ledger/repair", "").json()["action"], "repaired");
-    server.kill();
-    server.start_again();
+    server.restart();
     until("the operator is asked", || problem(&server).contains("may have been dropped: 1"));
 
     write(&server, BOOK);

@@ -7,20 +7,18 @@ use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
 use handfast_temp_postgres::{Options, PostgresServer};
-use handfast_test_disks::{FileSystem, LoopDisk, copy_directory, skipped};
+use handfast_test_disks::{FileSystem, LoopDisk, skipped};
 use tempfile::TempDir;
 
-use crate::harness::{Running, Server, handfast, until};
+use crate::harness::{Running, Server, copy_of, handfast, until};
 
 /// Enough space for the logs and reserves of two servers.
 const DISK_BYTES: u64 = 4 << 30;
 
 /// Copies the data, and leaves marks in it that agree with the copy.
 fn with_marks(data: &Path) -> TempDir {
-    let directory = tempfile::tempdir().unwrap();
-    let copy = directory.path().join("data");
-    copy_directory(data, &copy).unwrap();
-    write_marks(&copy.join("identity"));
+    let directory = copy_of(data);
+    write_marks(&directory.path().join("data/identity"));
     directory
 }
 
@@ -91,8 +89,7 @@ fn a_snapshot_leaves_the_other_alone(directory: TempDir, snapshot: impl FnOnce(&
     let mut copy = Server::start_on(handfast, snapshot);
     // It has begun more epochs than the other one.
     for _ in 0..2 {
-        copy.kill();
-        copy.start_again();
+        copy.restart();
     }
     until("the copy knows that it is one", || problem(&copy).contains("handfast resource adopt ledger"));
 

@@ -4,25 +4,18 @@ use std::time::Duration;
 
 use handfast_client::Handfast;
 use handfast_temp_postgres::{Options, PostgresServer};
-use tokio_postgres::NoTls;
 
 use super::postgres::{MODES, with_ledger};
 use super::with_queues;
+use crate::harness::postgres::{connect, set_standby};
 use crate::harness::until;
 
 const WAITING: &str = "from pg_stat_activity where wait_event = 'SyncRep'";
 
-fn set_standby(database: &PostgresServer, name: &str) {
-    database.psql(&format!("alter system set synchronous_standby_names = '{name}'")).unwrap();
-    database.psql("select pg_reload_conf()").unwrap();
-    until("the setting holds", || database.psql("show synchronous_standby_names").unwrap() == name);
-}
-
 /// Books an order on the application's own connection, whose warnings the client cannot see.
 async fn book(server: String, database: String) -> bool {
     let handfast = Handfast::connect(&server).await.unwrap();
-    let (client, connection) = tokio_postgres::connect(&database, NoTls).await.unwrap();
-    tokio::spawn(connection);
+    let client = connect(&database).await.unwrap();
     let (mut tx, _) = handfast.begin_receive("orders", Duration::from_secs(30)).await.unwrap().unwrap();
     let _lent = tx.enlist_postgres("ledger", client).await.unwrap();
     tx.postgres("ledger").await.unwrap().execute("insert into booking values (1)", &[]).await.unwrap();

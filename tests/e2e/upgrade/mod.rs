@@ -67,10 +67,6 @@ fn upgraded(downtime: Duration) -> impl Iterator<Item = Server> {
     })
 }
 
-fn json(server: &Server, line: &str) -> Value {
-    server.run_line(&format!("{line} --output json")).json()
-}
-
 /// Compares two values, of which the new one may have more fields.
 fn assert_includes(new: &Value, old: &Value, path: &str) {
     match (new, old) {
@@ -142,7 +138,7 @@ fn the_server_shows_what_the_old_program_showed() {
         let shown = fs::read(server.path("shown.json")).unwrap();
         for (line, old) in serde_json::from_slice::<BTreeMap<String, Value>>(&shown).unwrap() {
             // Older programs listed every queue by position.
-            assert_includes(&json(&server, &line.replace("peek ", "peek --places ")), &old, &line);
+            assert_includes(&server.json(&line.replace("peek ", "peek --places ")), &old, &line);
         }
         assert_eq!(server.queue("defined")["max_attempts"], 4, "the definitions were applied again");
     }
@@ -156,7 +152,7 @@ fn keys_subscriptions_and_deduplication_still_work() {
             let send = |queue: &str| Run::of(server.command(&["send", queue, "new"]).env("HANDFAST_KEY", &key));
             send("defined").ok();
             send("answers").refused(1);
-            assert_eq!(json(&server, &format!("receive {part}-signed --verify"))[0]["signer"], part);
+            assert_eq!(server.json(&format!("receive {part}-signed --verify"))[0]["signer"], part);
 
             for region in ["apac", "emea"] {
                 server.run_line(&format!("send {part}-prices {region} --header region={region}")).ok();
@@ -171,7 +167,7 @@ fn keys_subscriptions_and_deduplication_still_work() {
 
             let properties = "--ttbr 7d --label first --header region=emea --correlation-id 17";
             let repeated = server.run_line(&format!("send {part}-orders once --once {part} {properties}"));
-            let orders = json(&server, &format!("peek {part}-orders"));
+            let orders = server.json(&format!("peek {part}-orders"));
             assert_eq!(each(&orders, "body"), ["failed", "once", "produced"]);
             assert_eq!(orders[1]["id"], repeated.done().trim());
         }

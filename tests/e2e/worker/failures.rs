@@ -8,8 +8,9 @@ use handfast_temp_postgres::{Options, PostgresServer};
 use tokio::time::{sleep, timeout};
 use tokio_postgres::Client;
 
-use super::{connect, start};
+use super::start;
 use crate::connectors::support::dead_letters;
+use crate::harness::postgres::connect;
 
 const LONG: Duration = Duration::from_secs(60);
 

@@ -6,7 +6,6 @@ mod snippets;
 
 use handfast_client::{Handfast, NewResource, ResourceKind};
 use handfast_temp_postgres::{Options, PostgresServer};
-use tokio_postgres::{Client, NoTls};
 
 use crate::harness::Server;
 
@@ -21,12 +20,6 @@ async fn add_shop(hf: &Handfast) -> PostgresServer {
     postgres.psql("create table booking (body text unique deferrable initially deferred)").unwrap();
     hf.add_resource(NewResource::new("shop", ResourceKind::PostgresMarker, postgres.url())).await.unwrap();
     postgres
-}
-
-async fn connect(url: &str) -> Result<Client, tokio_postgres::Error> {
-    let (client, connection) = tokio_postgres::connect(url, NoTls).await?;
-    tokio::spawn(connection);
-    Ok(client)
 }
 
 fn booked(postgres: &PostgresServer) -> String {

@@ -5,8 +5,9 @@ use std::time::Duration;
 use handfast_client::worker::{Handler, HandlerResult, Reject, RetryAfter, Worker};
 use handfast_client::{Handfast, Message, Received, SendOptions, Transaction};
 
-use super::{add_shop, booked, connect, start};
+use super::{add_shop, booked, start};
 use crate::harness::Server;
+use crate::harness::postgres::connect;
 
 #[tokio::test]
 async fn sends() -> HandlerResult {

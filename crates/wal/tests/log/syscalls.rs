@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use handfast_test_disks::{Ending, Fault, Strace, Traced, memory_directory, say, skipped};
+use handfast_test_disks::{Ending, Fault, Strace, Traced, memory_directory, or_skip, say};
 use handfast_wal::OpenError;
 use tempfile::TempDir;
 
@@ -75,10 +75,7 @@ struct Tally {
 
 #[test]
 fn a_fault_at_every_call_keeps_what_was_synced() {
-    let strace = match Strace::find() {
-        Ok(strace) => strace,
-        Err(reason) => return skipped("a_fault_at_every_call_keeps_what_was_synced", &reason),
-    };
+    let Some(strace) = or_skip("a_fault_at_every_call_keeps_what_was_synced", Strace::find()) else { return };
     let (begun, steps, mut tally) = (Instant::now(), steps(), Tally::default());
     let plain = Run::new(&strace, None);
     assert_eq!((plain.traced.ending, plain.is_done()), (Ending::Returned, true), "{:?}", plain.traced.reports);

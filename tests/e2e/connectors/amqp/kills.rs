@@ -19,8 +19,7 @@ fn kill_both(server: &mut Server, command: &mut Command, goal: usize, progress: 
     let mut earlier = progress(server);
     let mut trigger = Trigger::start(command);
     trigger.until("it makes progress", || progress(server) >= goal.min(earlier + 1));
-    server.kill();
-    server.start_again();
+    server.restart();
     earlier = progress(server);
     trigger.until("it makes progress again", || progress(server) >= goal.min(earlier + 1));
 }

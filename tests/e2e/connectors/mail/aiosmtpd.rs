@@ -3,20 +3,20 @@
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use serde_json::Value;
 use tempfile::TempDir;
 
 use super::{PASSWORD, write_certificate};
-use crate::harness::free_port;
+use crate::harness::{Guarded, free_port, guarded};
 
 #[derive(Debug)]
 pub struct Aiosmtpd {
     /// The port that requires STARTTLS.
     pub port: u16,
     pub tls_port: u16,
-    process: Option<Child>,
+    process: Option<Guarded>,
     directory: TempDir,
 }
 
@@ -44,17 +44,15 @@ impl Aiosmtpd {
             &self.tls_port.to_string(),
         ]);
         command.current_dir(self.directory.path()).stdin(Stdio::piped()).stdout(Stdio::piped());
-        let process = self.process.insert(command.stderr(File::create(self.path("log")).unwrap()).spawn().unwrap());
+        let log = File::create(self.path("log")).unwrap();
+        let process = self.process.insert(guarded(command.stderr(log).spawn().unwrap()));
         let mut line = String::new();
         BufReader::new(process.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();
         assert_eq!(line, "ready\n", "{}", std::fs::read_to_string(self.path("log")).unwrap());
     }
 
     pub fn kill(&mut self) {
-        if let Some(mut process) = self.process.take() {
-            process.kill().unwrap();
-            process.wait().unwrap();
-        }
+        self.process = None;
     }
 
     /// The recipients, the decoded headers and the text of each accepted mail.
@@ -62,11 +60,5 @@ impl Aiosmtpd {
         let text = std::fs::read_to_string(self.path("mails.jsonl")).unwrap_or_default();
         let complete = text.split_inclusive('\n').filter(|line| line.ends_with('\n'));
         complete.map(|line| serde_json::from_str(line).unwrap()).collect()
-    }
-}
-
-impl Drop for Aiosmtpd {
-    fn drop(&mut self) {
-        self.kill();
     }
 }

@@ -255,8 +255,7 @@ fn nightly_a_stream_survives_kills_at_any_moment() {
             let is_far = || length(server, "orders") >= messages * round / rounds;
             trigger.until("the round's messages arrive", || sending.is_finished() || is_far());
             if round % 10 == 0 {
-                server.kill();
-                server.start_again();
+                server.restart();
             }
             drop(trigger);
         });

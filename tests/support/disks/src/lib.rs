@@ -66,3 +66,8 @@ pub fn skipped(name: &str, reason: &dyn Display) {
         report.and_then(|mut report| report.write_all(format!("{line}\n").as_bytes())).expect("the report is writable");
     }
 }
+
+/// Returns what a test needs, or reports the test as [`skipped`].
+pub fn or_skip<T>(name: &str, needed: Result<T, impl Display>) -> Option<T> {
+    needed.map_err(|reason| skipped(name, &reason)).ok()
+}

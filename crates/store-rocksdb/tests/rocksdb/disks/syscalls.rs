@@ -10,7 +10,7 @@ use std::time::Instant;
 
 use handfast_store::Family;
 use handfast_store_rocksdb::{OpenError, RocksStore};
-use handfast_test_disks::{Ending, Fault, Strace, Traced, memory_directory, say, skipped};
+use handfast_test_disks::{Ending, Fault, Strace, Traced, memory_directory, or_skip, say};
 use tempfile::TempDir;
 
 use crate::disks::batches::{Acknowledged, latest, verify};
@@ -86,10 +86,7 @@ impl fmt::Display for Injection {
 
 #[test]
 fn a_fault_at_every_call_keeps_what_was_flushed() {
-    let strace = match Strace::find() {
-        Ok(strace) => strace,
-        Err(reason) => return skipped("a_fault_at_every_call_keeps_what_was_flushed", &reason),
-    };
+    let Some(strace) = or_skip("a_fault_at_every_call_keeps_what_was_flushed", Strace::find()) else { return };
     let begun = Instant::now();
     let injections = injections(&strace);
     let outcomes: Mutex<BTreeMap<(String, Outcome), u32>> = Mutex::default();
@@ -124,10 +121,7 @@ fn a_fault_at_every_call_keeps_what_was_flushed() {
 /// failed flush.
 #[test]
 fn a_faulty_writer_is_detected() {
-    let strace = match Strace::find() {
-        Ok(strace) => strace,
-        Err(reason) => return skipped("a_faulty_writer_is_detected", &reason),
-    };
+    let Some(strace) = or_skip("a_faulty_writer_is_detected", Strace::find()) else { return };
     for (writer, fault) in
         [("disks::phases::acknowledges_early", Fault::Kill), ("disks::phases::ignores_failures", Fault::Error("EIO"))]
     {
