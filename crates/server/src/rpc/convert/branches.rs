@@ -14,18 +14,6 @@ pub fn start(wire: v1::BranchStart) -> Result<leader::Request, Malformed> {
     Ok(leader::Request::Start { xid: xid(wire.xid)?, timeout: Duration::from_millis(wire.timeout_ms) })
 }
 
-pub fn join(wire: v1::BranchJoin) -> Result<leader::Request, Malformed> {
-    Ok(leader::Request::Join { xid: xid(wire.xid)? })
-}
-
-pub fn end(wire: v1::BranchEnd) -> Result<leader::Request, Malformed> {
-    Ok(leader::Request::End { xid: xid(wire.xid)? })
-}
-
-pub fn prepare(wire: v1::BranchPrepare) -> Result<leader::Request, Malformed> {
-    Ok(leader::Request::Prepare { xid: xid(wire.xid)? })
-}
-
 pub fn commit(wire: v1::BranchCommit) -> Result<leader::Request, Malformed> {
     Ok(leader::Request::Commit { xid: xid(wire.xid)?, one_phase: wire.one_phase })
 }
@@ -49,10 +37,6 @@ pub fn resolve(wire: v1::ResolveBranch) -> Result<leader::Request, Malformed> {
         Decision::Forget => None,
     };
     Ok(leader::Request::Resolve { xid: xid(wire.xid)?, outcome, force: wire.force })
-}
-
-pub fn forget(wire: v1::BranchForget) -> Result<leader::Request, Malformed> {
-    Ok(leader::Request::Forget { xid: xid(wire.xid)? })
 }
 
 pub fn recover(wire: v1::BranchRecover) -> Result<leader::Request, Malformed> {
@@ -86,7 +70,7 @@ pub fn required_transaction(wire: Option<v1::Transaction>) -> Result<Xid, Malfor
     transaction(wire)?.ok_or(Malformed::Missing("transaction"))
 }
 
-fn xid(wire: Option<v1::Xid>) -> Result<Xid, Malformed> {
+pub fn xid(wire: Option<v1::Xid>) -> Result<Xid, Malformed> {
     wire.ok_or(Malformed::Missing("xid"))?.try_into()
 }
 

@@ -15,10 +15,6 @@ pub enum OidcRequest {
     Set { name: String, settings: Box<IssuerSettings> },
 }
 
-pub fn renew(wire: v1::RenewToken) -> Decoded {
-    Decoded::Oidc(OidcRequest::Renew(ShownKey { name: None, key: wire.token }))
-}
-
 pub fn set(wire: v1::Issuer) -> Result<Decoded, Malformed> {
     let v1::Issuer { name, url, audience, console_client, groups_claim, ca, bare_client_ids } = wire;
     let settings = Box::new(IssuerSettings { url, audience, console_client, groups_claim, ca, bare_client_ids });

@@ -51,14 +51,6 @@ pub fn extent(text: Option<String>) -> Result<Option<Box<leader::Extent>>, Malfo
     text.map(|text| leader::Extent::of_text(&text).map(Box::new).ok_or(Malformed::Extent(text))).transpose()
 }
 
-pub fn retry_now(wire: v1::RetryNow) -> Result<leader::Request, Malformed> {
-    Ok(leader::Request::RetryNow { queue: QueueName::new(wire.queue)? })
-}
-
-pub fn show(wire: v1::ShowQueue) -> Result<leader::Request, Malformed> {
-    Ok(leader::Request::ShowQueue { name: QueueName::to_read(wire.name)? })
-}
-
 pub fn move_messages(wire: v1::MoveQueue, discard_sends: bool) -> Result<leader::Request, Malformed> {
     Ok(leader::Request::MoveQueue {
         name: QueueName::to_read(wire.name)?,

@@ -27,10 +27,6 @@ pub fn add(wire: v1::AddRemote) -> Result<RemoteRequest, Malformed> {
     Ok(RemoteRequest::Add { name: RemoteName::new(wire.name)?, address: wire.address, user })
 }
 
-pub fn remove(wire: v1::RemoveRemote) -> Result<RemoteRequest, Malformed> {
-    Ok(RemoteRequest::Remove { name: RemoteName::new(wire.name)? })
-}
-
 pub fn change(wire: v1::ChangeRemote) -> Result<RemoteRequest, Malformed> {
     let change = wire.change();
     let name = RemoteName::new(wire.name)?;

@@ -7,7 +7,7 @@ use handfast_protocol::{QueueName, RemoteName, ResourceName};
 use handfast_queue::leader::{self, SubscriptionChange};
 use handfast_state_machine::{RemoteRequest, Request};
 use handfast_wire::v1::request::Ask;
-use handfast_wire::{Malformed, v1};
+use handfast_wire::{Malformed, ShownKey, v1};
 
 use super::inspection::ConnectionRequest;
 use super::issuers::{self, OidcRequest};
@@ -158,8 +158,8 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
         Ask::DeleteQueue(wire) => Request::Queue(queues::delete(wire)?),
         Ask::PurgeQueue(wire) => Request::Queue(queues::purge(wire)?),
         Ask::ListQueues(_) => Request::Queue(leader::Request::ListQueues),
-        Ask::RetryNow(wire) => Request::Queue(queues::retry_now(wire)?),
-        Ask::ShowQueue(wire) => Request::Queue(queues::show(wire)?),
+        Ask::RetryNow(wire) => Request::Queue(leader::Request::RetryNow { queue: QueueName::new(wire.queue)? }),
+        Ask::ShowQueue(wire) => Request::Queue(leader::Request::ShowQueue { name: QueueName::to_read(wire.name)? }),
         Ask::ShowRecipient(wire) => {
             Request::Queue(leader::Request::ShowRecipient { name: QueueName::new(wire.queue)? })
         }
@@ -212,12 +212,12 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
         Ask::EndDeadLetterGroup(wire) => Request::Queue(dead_letters::end_group(wire)?),
 
         Ask::BranchStart(wire) => Request::Queue(branches::start(wire)?),
-        Ask::BranchJoin(wire) => Request::Queue(branches::join(wire)?),
-        Ask::BranchEnd(wire) => Request::Queue(branches::end(wire)?),
-        Ask::BranchPrepare(wire) => Request::Queue(branches::prepare(wire)?),
+        Ask::BranchJoin(wire) => Request::Queue(leader::Request::Join { xid: branches::xid(wire.xid)? }),
+        Ask::BranchEnd(wire) => Request::Queue(leader::Request::End { xid: branches::xid(wire.xid)? }),
+        Ask::BranchPrepare(wire) => Request::Queue(leader::Request::Prepare { xid: branches::xid(wire.xid)? }),
         Ask::BranchCommit(wire) => Request::Queue(branches::commit(wire)?),
         Ask::BranchRollback(wire) => Request::Queue(branches::rollback(wire)?),
-        Ask::BranchForget(wire) => Request::Queue(branches::forget(wire)?),
+        Ask::BranchForget(wire) => Request::Queue(leader::Request::Forget { xid: branches::xid(wire.xid)? }),
         Ask::BranchRecover(wire) => Request::Queue(branches::recover(wire)?),
         Ask::ResolveBranch(wire) => Request::Queue(branches::resolve(wire)?),
         Ask::ListForeignBranches(wire) => branches::list_foreign(wire)?,
@@ -235,7 +235,7 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
         Ask::ListTransactions(wire) => Request::Coordinator(transactions::list(&wire)?),
         Ask::ShowTransaction(wire) => Request::Coordinator(transactions::show(&wire)?),
         Ask::ResolveTransaction(wire) => Request::Coordinator(transactions::resolve(&wire)?),
-        Ask::ForgetTransaction(wire) => Request::Coordinator(transactions::forget(&wire)?),
+        Ask::ForgetTransaction(wire) => Request::Coordinator(coordinator::Request::Forget { id: wire.gtrid.parse()? }),
 
         Ask::AddResource(wire) => return resources::add(wire, None),
         Ask::AddResourceWithOutbox(wire) => return resources::add_with_outbox(wire),
@@ -243,10 +243,10 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
         Ask::MoveLost(wire) => return resources::move_lost(wire, false),
         Ask::MoveLostDiscardingSends(wire) => return resources::move_lost(wire, true),
         Ask::TestResource(wire) => return resources::test(wire),
-        Ask::RemoveResource(wire) => return resources::remove(wire),
+        Ask::RemoveResource(wire) => return Ok(Decoded::RemoveResource { name: ResourceName::new(wire.name)? }),
         Ask::AdoptResource(wire) => Request::Coordinator(resources::adopt(wire, false)?),
         Ask::AdoptIfComplete(wire) => Request::Coordinator(resources::adopt(wire, true)?),
-        Ask::ConfirmLoss(wire) => return resources::confirm_loss(wire),
+        Ask::ConfirmLoss(wire) => return Ok(Decoded::ConfirmLoss { name: ResourceName::new(wire.name)? }),
         Ask::ReplayLost(wire) => return resources::replay_lost(wire),
         Ask::RepairLoss(wire) => return resources::repair_loss(wire),
         Ask::ShowResource(wire) => Request::Coordinator(resources::show(wire)?),
@@ -259,7 +259,7 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
         Ask::Fetch(wire) => Request::Remote(deliveries::fetch(wire)?),
         Ask::AddRemote(wire) => Request::Remote(remotes::add(wire)?),
         Ask::ChangeRemote(wire) => Request::Remote(remotes::change(wire)?),
-        Ask::RemoveRemote(wire) => Request::Remote(remotes::remove(wire)?),
+        Ask::RemoveRemote(wire) => Request::Remote(RemoteRequest::Remove { name: RemoteName::new(wire.name)? }),
         Ask::ListRemotes(_) => Request::Remote(RemoteRequest::List),
         Ask::TestRemote(wire) => return remotes::test(wire),
         Ask::ProbeDelivery(wire) => Request::Remote(remotes::probe(wire)?),
@@ -283,7 +283,9 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
         Ask::ListSigningKeys(wire) => access::list_signing_keys(&wire)?,
         Ask::ShowRights(wire) => access::show_rights(wire)?,
         Ask::ReadAudit(wire) => audit::read(wire)?,
-        Ask::RenewToken(wire) => return Ok(issuers::renew(wire)),
+        Ask::RenewToken(wire) => {
+            return Ok(Decoded::Oidc(OidcRequest::Renew(ShownKey { name: None, key: wire.token })));
+        }
         Ask::ListIssuers(_) => return Ok(Decoded::Oidc(OidcRequest::List)),
         Ask::OpenConsole(_) => return Ok(Decoded::OpenConsole),
     };

@@ -58,20 +58,12 @@ pub fn test(wire: v1::TestResource) -> Result<Decoded, Malformed> {
     Ok(Decoded::TestResource { name: ResourceName::new(wire.name)?, qualify: wire.qualify })
 }
 
-pub fn remove(wire: v1::RemoveResource) -> Result<Decoded, Malformed> {
-    Ok(Decoded::RemoveResource { name: ResourceName::new(wire.name)? })
-}
-
 pub fn show(wire: v1::ShowResource) -> Result<coordinator::Request, Malformed> {
     Ok(coordinator::Request::ShowResource { name: ResourceName::new(wire.name)? })
 }
 
 pub fn adopt(wire: v1::AdoptResource, if_complete: bool) -> Result<coordinator::Request, Malformed> {
     Ok(coordinator::Request::Adopt { name: ResourceName::new(wire.name)?, if_complete })
-}
-
-pub fn confirm_loss(wire: v1::ConfirmLoss) -> Result<Decoded, Malformed> {
-    Ok(Decoded::ConfirmLoss { name: ResourceName::new(wire.name)? })
 }
 
 pub fn replay_lost(wire: v1::ReplayLost) -> Result<Decoded, Malformed> {

@@ -122,10 +122,6 @@ pub fn resolve(wire: &v1::ResolveTransaction) -> Result<coordinator::Request, Ma
     })
 }
 
-pub fn forget(wire: &v1::ForgetTransaction) -> Result<coordinator::Request, Malformed> {
-    Ok(coordinator::Request::Forget { id: wire.gtrid.parse()? })
-}
-
 pub fn encode_response(response: coordinator::Response) -> Wire {
     use coordinator::Response;
     match response {

@@ -74,6 +74,13 @@ impl Core {
         self.send(Input::Event(event)).await
     }
 
+    /// Sends an input that carries a reply channel, and waits for the reply.
+    async fn query<T>(&self, input: impl FnOnce(oneshot::Sender<T>) -> Input) -> Result<T, Stopped> {
+        let (reply, value) = oneshot::channel();
+        self.send(input(reply)).await?;
+        value.await.map_err(|_| Stopped)
+    }
+
     pub fn has_stopped(&self) -> bool {
         self.events.is_closed()
     }
@@ -137,9 +144,7 @@ impl Core {
         &self,
         read: impl FnOnce(&State) -> T + Send + 'static,
     ) -> Result<T, Stopped> {
-        let (reply, value) = oneshot::channel();
-        self.send(Input::Read(StateReader(Box::new(move |state| drop(reply.send(read(state))))))).await?;
-        value.await.map_err(|_| Stopped)
+        self.query::<T>(|reply| Input::Read(StateReader(Box::new(move |state| drop(reply.send(read(state))))))).await
     }
 
     /// The feature level in force.
@@ -206,62 +211,44 @@ impl Core {
     }
 
     pub async fn identity(&self) -> Result<Option<Identity>, Stopped> {
-        let (reply, identity) = oneshot::channel();
-        self.send(Input::Identity(reply)).await?;
-        identity.await.map_err(|_| Stopped)
+        self.query(Input::Identity).await
     }
 
     /// See [`Input::CompareClock`].
     pub(crate) async fn compare_clock(&self, reference: ClockReference) -> Result<(ClockStatus, SavedClock), Stopped> {
-        let (reply, compared) = oneshot::channel();
-        self.send(Input::CompareClock(reference, reply)).await?;
-        compared.await.map_err(|_| Stopped)
+        self.query(|reply| Input::CompareClock(reference, reply)).await
     }
 
     /// See [`Input::Counts`].
     pub async fn counts(&self) -> Result<Option<(Tally, Ended)>, Stopped> {
-        let (reply, counts) = oneshot::channel();
-        self.send(Input::Counts(reply)).await?;
-        counts.await.map_err(|_| Stopped)
+        self.query(Input::Counts).await
     }
 
     /// See [`Input::Oldest`].
     pub async fn oldest(&self, queue: QueueName) -> Result<Option<Duration>, Stopped> {
-        let (reply, oldest) = oneshot::channel();
-        self.send(Input::Oldest(queue, reply)).await?;
-        oldest.await.map_err(|_| Stopped)
+        self.query(|reply| Input::Oldest(queue, reply)).await
     }
 
     /// See [`Input::HasContactedResources`].
     pub async fn has_contacted_resources(&self) -> Result<bool, Stopped> {
-        let (reply, heard) = oneshot::channel();
-        self.send(Input::HasContactedResources(reply)).await?;
-        heard.await.map_err(|_| Stopped)
+        self.query(Input::HasContactedResources).await
     }
 
     /// See [`Input::DrainExpress`].
     pub async fn drain_express(&self) -> Result<bool, Stopped> {
-        let (reply, is_drained) = oneshot::channel();
-        self.send(Input::DrainExpress(reply)).await?;
-        is_drained.await.map_err(|_| Stopped)
+        self.query(Input::DrainExpress).await
     }
 
     /// See [`Input::Gauges`].
     pub async fn stats(&self) -> Result<(Option<Recovery>, Vec<Gauge>), Stopped> {
-        let (reply, stats) = oneshot::channel();
-        self.send(Input::Gauges(reply)).await?;
-        stats.await.map_err(|_| Stopped)
+        self.query(Input::Gauges).await
     }
 
     pub async fn standby_status(&self) -> Result<StandbyStatus, Stopped> {
-        let (reply, status) = oneshot::channel();
-        self.send(Input::Standby(reply)).await?;
-        status.await.map_err(|_| Stopped)
+        self.query(Input::Standby).await
     }
 
     pub async fn position(&self) -> Result<Option<Bytes>, Stopped> {
-        let (reply, position) = oneshot::channel();
-        self.send(Input::Position(reply)).await?;
-        position.await.map_err(|_| Stopped)
+        self.query(Input::Position).await
     }
 }
