@@ -38,7 +38,6 @@ const VERSION: u8 = 1;
 
 /// A log command that this version cannot decode.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum CommandUnreadable {
     #[error("the command has format version {version}; this version of Handfast reads up to {newest}")]
     Version { version: u8, newest: u8 },

@@ -21,6 +21,7 @@ pub struct QueueMoved {
 
 /// Selects the messages to move. The default selects all messages.
 #[derive(Debug, Clone, Copy, Default)]
+#[must_use]
 pub struct MoveOptions<'a> {
     count: Option<u64>,
     since: Option<Timestamp>,
@@ -35,32 +36,27 @@ impl<'a> MoveOptions<'a> {
     }
 
     /// Moves only the first `count` messages.
-    #[must_use]
     pub fn count(self, count: u64) -> MoveOptions<'a> {
         MoveOptions { count: Some(count), ..self }
     }
 
     /// Moves only messages that arrived at or after `since`.
-    #[must_use]
     pub fn since(self, since: Timestamp) -> MoveOptions<'a> {
         MoveOptions { since: Some(since), ..self }
     }
 
     /// Moves only messages that arrived before `before`.
-    #[must_use]
     pub fn before(self, before: Timestamp) -> MoveOptions<'a> {
         MoveOptions { before: Some(before), ..self }
     }
 
     /// Leaves the messages that have arrived since the queue had this [`extent`](handfast_client::QueueView::extent).
-    #[must_use]
     pub fn within(self, extent: &'a str) -> MoveOptions<'a> {
         MoveOptions { within: Some(extent), ..self }
     }
 
     /// For an administrator's replay from a journal: a transaction that receives one of the messages commits without
     /// its sends, and receives no other message.
-    #[must_use]
     pub fn discard_sends(self, discard_sends: bool) -> MoveOptions<'a> {
         MoveOptions { discard_sends, ..self }
     }

@@ -28,6 +28,7 @@ pub enum RemoteChange {
 
 /// The settings of a remote, for [`RemoteRequests::add_remote`](crate::RemoteRequests::add_remote).
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[must_use]
 pub struct RemoteOptions {
     url: String,
     user: String,
@@ -40,14 +41,12 @@ impl RemoteOptions {
     }
 
     /// Makes the server connect to the remote.
-    #[must_use]
     pub fn url(self, url: impl Into<String>) -> RemoteOptions {
         RemoteOptions { url: url.into(), ..self }
     }
 
     /// Gives the messages that the server fetches from the remote the permissions of this local user. Without one, they
     /// can enter only the queues that local senders have named for responses and acknowledgments.
-    #[must_use]
     pub fn user(self, user: impl Into<String>) -> RemoteOptions {
         RemoteOptions { user: user.into(), ..self }
     }

@@ -87,13 +87,6 @@ pub trait UserRequests: Client {
         make_key(self.session(), Change::AddUser(v1::AddUser { name, groups, key, ..v1::AddUser::default() })).await
     }
 
-    /// Creates a user who cannot authenticate until it gets a key or a certificate. Only a local administrator can create
-    /// the first user of a server in this way, because other clients need a key from then on.
-    async fn add_user_without_key(&self, name: &str) -> Result<(), RequestError> {
-        let add = v1::AddUser { name: name.to_owned(), without_key: true, ..v1::AddUser::default() };
-        change_access(self.session(), Change::AddUser(add)).await
-    }
-
     async fn add_group(&self, name: &str) -> Result<(), RequestError> {
         let add = v1::AddUser { name: name.to_owned(), is_group: true, ..v1::AddUser::default() };
         change_access(self.session(), Change::AddUser(add)).await

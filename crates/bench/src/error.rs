@@ -12,7 +12,6 @@ use handfast_temp_postgres::PostgresError;
 use crate::limits::{BYTES_IN_FLIGHT_MAX, ORDER_BYTES_MIN};
 
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum BenchError {
     #[error(
         "{count} messages of {size} bytes exceed the limit of {BYTES_IN_FLIGHT_MAX} bytes in flight; choose a smaller --size or --concurrency"
@@ -81,7 +80,6 @@ pub enum BenchError {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum DiskLimitError {
     #[error(
         "cannot measure the disk's limit: {path}: {cause}; choose a directory on the server's disk with --limit-dir"

@@ -23,6 +23,7 @@ use crate::work::{Kind, Work};
 
 /// Tracks everything a benchmark creates on the server, so that it can be removed even if the run stops halfway.
 #[derive(Debug)]
+#[must_use]
 pub struct Fixture {
     handfast: Handfast,
     kind: Kind,
@@ -63,19 +64,16 @@ impl Fixture {
     }
 
     /// Spreads the messages of [`Kind::Transfer`] over this many order keys, in a queue that keeps each key's order.
-    #[must_use]
     pub fn with_keys(self, keys: Option<NonZeroU64>) -> Fixture {
         Fixture { keys: keys.filter(|_| self.kind == Kind::Transfer), ..self }
     }
 
     /// Makes [`Kind::Send`] send to a topic with this many subscribers, which get every message.
-    #[must_use]
     pub fn with_subscribers(self, subscribers: Option<u16>) -> Fixture {
         Fixture { subscribers, ..self }
     }
 
     /// Makes [`Kind::Send`] sign and encrypt its messages.
-    #[must_use]
     pub fn with_protection(self, protection: Protection) -> Fixture {
         Fixture { protection, ..self }
     }

@@ -35,7 +35,6 @@ pub struct Invalid {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum DefinitionsError {
     #[error("{0}; nothing was changed")]
     Invalid(#[from] Invalid),

@@ -27,7 +27,6 @@ const ITEMS_MAX: usize = QUEUES_MAX;
 
 /// Why bytes are not the document, frame, command or record that was expected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum Unreadable {
     #[error("it ends in the middle")]
     Short,

@@ -9,7 +9,6 @@ use super::messages::SENT_MEMBERS;
 use super::{Delimiter, NotAKey};
 
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum ImportError {
     #[error(
         "the first {records} records differ from those that this producer already sent to this queue, or have \

@@ -26,7 +26,6 @@ const VERSION: u8 = 1;
 
 /// A log entry or record that this version cannot read: corruption, or a newer format.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum BatchUnreadable {
     #[error("it is empty")]
     Empty,

@@ -7,7 +7,6 @@ use crate::limits::FEATURE_LEVEL;
 
 /// An unrecoverable error. The process reports it and exits (D12).
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum Fatal {
     #[error(transparent)]
     Store(#[from] StoreError),

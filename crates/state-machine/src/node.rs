@@ -571,7 +571,6 @@ fn begins_epoch(entry: &Entry) -> bool {
 
 /// An invariant of the durable state does not hold.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum Broken {
     #[error(transparent)]
     Queue(#[from] handfast_queue::state::Violation),

@@ -5,7 +5,6 @@ use std::path::PathBuf;
 
 /// Why a store cannot be opened. Nothing was changed on disk when one of these errors is returned.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum OpenError {
     #[error("cannot {action} the store directory {dir}: {cause}; check the path, its owner and the free disk space", dir = dir.display())]
     Directory { dir: PathBuf, action: &'static str, cause: io::Error },

@@ -3,7 +3,6 @@
 use crate::Family;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum StoreError {
     #[error("store {operation} failed in column family {family:?}: {cause}")]
     Failed { operation: &'static str, family: Family, cause: String },

@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum PostgresError {
     #[error(
         "cannot find the PostgreSQL binary {binary} in PATH or /usr/lib/postgresql/*/bin; install PostgreSQL \

@@ -17,7 +17,6 @@ use crate::storage::data_directory::{DirectoryError, LockedDirectory, MEMBER_KEY
 use crate::storage::identity::Identity;
 
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum RecoverError {
     #[error("{} is not the data directory of a cluster's member", .0.display())]
     NotAMember(PathBuf),

@@ -25,7 +25,6 @@ const PATH_BYTES_MAX: usize = 64;
 const CHECKSUMS_BYTES_MAX: u64 = (ARCHIVE_FILES_MAX * 2 * PATH_BYTES_MAX) as u64;
 
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum ArchiveError {
     #[error("the input is empty")]
     Empty,

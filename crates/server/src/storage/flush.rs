@@ -12,7 +12,6 @@ use handfast_store_rocksdb::Flusher;
 
 /// A flush failed. Writes since the last one may never become durable, so the process ends (D12).
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum FlushFailed {
     #[error(transparent)]
     Store(#[from] handfast_store::StoreError),

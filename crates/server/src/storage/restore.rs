@@ -15,7 +15,6 @@ use crate::limits::ARCHIVE_PART_BYTES;
 const DIRECTORIES: [&str; 3] = ["log", "store", TLS];
 
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum RestoreError {
     #[error("{} is not empty; name a new directory", .0.display())]
     NotEmpty(PathBuf),
