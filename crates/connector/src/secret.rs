@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::env::{self, VarError};
-use std::fmt;
 use std::sync::{Mutex, PoisonError};
 
 use toml::Spanned;
@@ -13,14 +12,9 @@ use crate::setting::SettingError;
 static VARIABLES: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
 /// A password or a token, which `Debug` does not show.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, derive_more::Debug)]
+#[debug("Secret(..)")]
 pub struct Secret(String);
-
-impl fmt::Debug for Secret {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Secret(..)")
-    }
-}
 
 impl Secret {
     /// Fails with the reason if the text cannot be part of a login.

@@ -32,70 +32,66 @@ pub async fn audit_server(
     handfast: &Handfast,
     queues: &[QueueName],
 ) -> Result<Vec<Event>, CrashTestError> {
-    let mut found = Found(Vec::new());
+    let mut found = Vec::new();
     for queue in queues {
-        found.record(server, audit_queue(handfast, queue, queue).await?);
+        found.push(audited(server, audit_queue(handfast, queue, queue).await?));
     }
     if !queues.is_empty() {
-        found.record(server, Finding::DeadLetters { dead_letters: dead_letters(handfast).await? });
+        found.push(audited(server, Finding::DeadLetters { dead_letters: dead_letters(handfast).await? }));
     }
     let transactions = handfast.transactions(TransactionFilter { in_doubt: true, after: None, limit: PAGE }).await?;
     let (heuristic, open): (Vec<_>, Vec<_>) = transactions.into_iter().partition(|view| view.state == "forced");
     let names = |views: Vec<handfast_admin::TransactionView>| views.into_iter().map(|view| view.gtrid).collect();
-    found.record(server, Finding::Transactions { open: names(open), heuristic: names(heuristic) });
-    Ok(found.0)
+    found.push(audited(server, Finding::Transactions { open: names(open), heuristic: names(heuristic) }));
+    Ok(found)
 }
 
 /// Audits a cluster: no database waits for an operator, and all members have the same store (A18).
 pub async fn audit_cluster(server: &str, handfast: &Handfast) -> Result<Vec<Event>, CrashTestError> {
-    let mut found = Found(Vec::new());
+    let mut found = Vec::new();
     for view in handfast.resources().await?.into_iter().filter(|view| !view.is_attached) {
         let what = format!("resource {} is not attached: {}", view.resource.name, view.problem);
-        found.record(server, Finding::Broken { what });
+        found.push(audited(server, Finding::Broken { what }));
     }
     let members = handfast.compare_members().await?.members;
     if members.iter().any(|member| member.checksum.is_empty() || member.checksum != members[0].checksum) {
         let each = members.iter().map(|member| format!("{}: {}{}", member.name, member.checksum, member.problem));
         let what = format!("the members do not have equal stores ({})", each.collect::<Vec<_>>().join(", "));
-        found.record(server, Finding::Broken { what });
+        found.push(audited(server, Finding::Broken { what }));
     }
-    Ok(found.0)
+    Ok(found)
 }
 
 /// Audits queues on the remote server. In the history their names have the form `QUEUE@REMOTE`.
 pub async fn audit_remote(server: &str, remote: &Handfast, queues: &[QueueName]) -> Result<Vec<Event>, CrashTestError> {
-    let mut found = Found(Vec::new());
+    let mut found = Vec::new();
     for queue in queues {
         if let Some((there, _)) = queue.at_remote() {
-            found.record(server, audit_queue(remote, &there, queue).await?);
+            found.push(audited(server, audit_queue(remote, &there, queue).await?));
         }
     }
-    Ok(found.0)
+    Ok(found)
 }
 
 /// Audits the journal of a queue.
 pub async fn audit_journal(server: &str, handfast: &Handfast, queue: &QueueName) -> Result<Vec<Event>, CrashTestError> {
-    let mut found = Found(Vec::new());
     let journaled = |(peeked, body): &(PeekedMessage, bytes::Bytes)| {
         let transaction = peeked.message.journaled.as_ref()?.transaction.clone();
         Some(Journaled { message: stored_message(&peeked.message, body), transaction })
     };
     let messages = messages(handfast, &queue.with(QueuePart::Journal)).await?.iter().filter_map(journaled).collect();
-    found.record(server, Finding::Journal { queue: queue.to_string(), messages });
-    Ok(found.0)
+    Ok(vec![audited(server, Finding::Journal { queue: queue.to_string(), messages })])
 }
 
 /// Audits the keys of a queue that must be empty by now. Any that are listed have made no progress.
 pub async fn audit_keys(server: &str, handfast: &Handfast, queue: &QueueName) -> Result<Vec<Event>, CrashTestError> {
-    let mut found = Found(Vec::new());
     let listed = |view: KeyView| ListedKey {
         key: String::from_utf8_lossy(&view.key).into_owned(),
         messages: view.messages,
         blocked: (!matches!(view.state, KeyState::Ready)).then(|| format!("{:?}", view.state)),
     };
     let keys = handfast.keys(queue.as_str(), false, None, PAGE).await?.keys.into_iter().map(listed).collect();
-    found.record(server, Finding::Keys { queue: queue.to_string(), keys });
-    Ok(found.0)
+    Ok(vec![audited(server, Finding::Keys { queue: queue.to_string(), keys })])
 }
 
 /// Audits `queue`, which the history knows under the name `called`.
@@ -113,11 +109,9 @@ pub async fn audit_database(
     database: &Database,
     prepared_before: &BTreeSet<String>,
 ) -> Result<Vec<Event>, CrashTestError> {
-    let mut found = Found(Vec::new());
-    found.record(resource, Finding::Rows { resource: resource.to_owned(), rows: database.rows().await? });
+    let rows = audited(resource, Finding::Rows { resource: resource.to_owned(), rows: database.rows().await? });
     let prepared = prepared_since(database, prepared_before).await?;
-    found.record(resource, Finding::Branches { prepared, holding: database.holding().await? });
-    Ok(found.0)
+    Ok(vec![rows, audited(resource, Finding::Branches { prepared, holding: database.holding().await? })])
 }
 
 /// Queries the coordinator for outcomes and appends them to the history. Covers every transaction whose client never
@@ -196,12 +190,8 @@ pub async fn await_sweep(database: &Database, prepared_before: &BTreeSet<String>
     }
 }
 
-struct Found(Vec<Event>);
-
-impl Found {
-    fn record(&mut self, process: &str, finding: Finding) {
-        self.0.push(Event { at: now(), process: process.to_owned(), what: EventKind::Audit(finding) });
-    }
+fn audited(process: &str, finding: Finding) -> Event {
+    Event { at: now(), process: process.to_owned(), what: EventKind::Audit(finding) }
 }
 
 async fn dead_letters(handfast: &Handfast) -> Result<Vec<DeadLetter>, CrashTestError> {

@@ -11,7 +11,6 @@ use handfast_import::ImportError;
 use handfast_trigger::TriggerFileError;
 
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum CrashTestError {
     #[error("{}: {cause}", path.display())]
     File { path: PathBuf, cause: io::Error },

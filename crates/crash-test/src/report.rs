@@ -82,7 +82,8 @@ impl Recovered {
 }
 
 /// The distribution of some measurements; zeros if there were none.
-#[derive(Debug, Clone, Copy, Default, Serialize)]
+#[derive(Debug, Clone, Copy, Default, Serialize, derive_more::Display)]
+#[display("{median:.1} ms median, {p99:.1} ms p99, {longest:.1} ms max, {count} samples")]
 pub struct Distribution {
     pub count: usize,
     pub median: f64,
@@ -206,13 +207,6 @@ impl Report {
             std::fs::write(&path, text + "\n").map_err(CrashTestError::file(&path))?;
         }
         Ok(())
-    }
-}
-
-impl std::fmt::Display for Distribution {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Distribution { count, median, p99, longest } = self;
-        write!(f, "{median:.1} ms median, {p99:.1} ms p99, {longest:.1} ms max, {count} samples")
     }
 }
 

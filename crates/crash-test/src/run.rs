@@ -54,17 +54,12 @@ pub struct Run {
 }
 
 /// The progress of a run.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+#[display("{kills} killed, {sent} of {messages} messages")]
 pub struct Progress {
     pub sent: u64,
     pub messages: u64,
     pub kills: u32,
-}
-
-impl std::fmt::Display for Progress {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{} killed, {} of {} messages", self.kills, self.sent, self.messages)
-    }
 }
 
 impl Run {

@@ -56,8 +56,9 @@ pub struct ClusterSettings {
 }
 
 /// What happens to the leader of a cluster.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, derive_more::Display)]
 #[serde(rename_all = "kebab-case")]
+#[display("{}", self.name())]
 pub enum Fault {
     /// SIGKILL, and a restart.
     Kill,
@@ -79,12 +80,6 @@ impl Fault {
             Fault::Partition => "partition",
             Fault::OneWay => "one-way",
         }
-    }
-}
-
-impl std::fmt::Display for Fault {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(self.name())
     }
 }
 

@@ -195,12 +195,13 @@ impl From<&Route> for RouteRecord {
     }
 }
 
-#[derive(Serialize, ToSchema)]
+#[derive(derive_more::Debug, Serialize, ToSchema)]
 pub struct InvitationRecord<'a> {
     pub machine: &'a str,
     /// The URL at which to join.
     pub url: &'a str,
     /// The secret that admits the machine. It is never shown again.
+    #[debug(skip)]
     pub token: &'a str,
     pub expires_at: String,
 }
@@ -209,13 +210,6 @@ impl<'a> InvitationRecord<'a> {
     pub fn new(machine: &'a str, invitation: &'a Invitation) -> InvitationRecord<'a> {
         let Invitation { token, url, expires_at } = invitation;
         InvitationRecord { machine, url, token: token.reveal(), expires_at: expires_at.to_string() }
-    }
-}
-
-/// Leaves out the token.
-impl std::fmt::Debug for InvitationRecord<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("InvitationRecord").field("machine", &self.machine).finish_non_exhaustive()
     }
 }
 

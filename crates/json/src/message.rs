@@ -20,6 +20,7 @@ struct HeaderRecord {
 }
 
 #[derive(Debug, Serialize, ToSchema)]
+#[must_use]
 pub struct MessageRecord {
     id: String,
     label: String,
@@ -233,26 +234,22 @@ impl From<&Received> for MessageRecord {
 
 impl MessageRecord {
     /// Sets the result of verifying the message's signature.
-    #[must_use]
     pub fn signed_by(self, signer: Option<&Signer>) -> MessageRecord {
         let (signer, nonce) = signer.map(|signer| (signer.name.clone(), signer.nonce.to_string())).unzip();
         MessageRecord { signer, nonce, ..self }
     }
 
     /// Sets what a peek says about the message's failures.
-    #[must_use]
     pub fn retrying(self, retry: Option<Retry>) -> MessageRecord {
         MessageRecord { retry: retry.map(RetryRecord::from), ..self }
     }
 
     /// See [`PeekedMessage::follows_later`](handfast_client::PeekedMessage::follows_later).
-    #[must_use]
     pub fn following(self, place: Option<QueuePosition>) -> MessageRecord {
         MessageRecord { follows: place.map(|place| place.to_string()), ..self }
     }
 
     /// Sets the transaction that has locked the message, if any.
-    #[must_use]
     pub fn held_by(self, transaction: Option<&str>) -> MessageRecord {
         MessageRecord { held_by: transaction.map(str::to_owned), ..self }
     }

@@ -78,9 +78,10 @@ impl UserRecord {
 }
 
 /// A newly created API key. The key is never shown again.
-#[derive(Serialize, ToSchema)]
+#[derive(derive_more::Debug, Serialize, ToSchema)]
 pub struct KeyRecord<'a> {
     user: &'a str,
+    #[debug(skip)]
     key: &'a str,
     server: &'a str,
 }
@@ -88,13 +89,6 @@ pub struct KeyRecord<'a> {
 impl<'a> KeyRecord<'a> {
     pub fn new(user: &'a str, made: &'a MadeKey) -> KeyRecord<'a> {
         KeyRecord { user, key: &made.key, server: &made.server }
-    }
-}
-
-/// Omits the secret key from debug output.
-impl std::fmt::Debug for KeyRecord<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("KeyRecord").field("user", &self.user).finish_non_exhaustive()
     }
 }
 

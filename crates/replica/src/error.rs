@@ -22,7 +22,6 @@ impl StateMachineError {
 
 /// Why a stored record cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum DecodeError {
     #[error("a {record} record is empty")]
     Empty { record: &'static str },
@@ -45,7 +44,6 @@ pub enum DecodeError {
 
 /// Why a replica stopped. Only the first cause is reported, because later errors follow from it.
 #[derive(Debug, Clone, thiserror::Error)]
-#[non_exhaustive]
 pub enum StopReason {
     #[error("the replica was shut down")]
     Shutdown,
@@ -86,7 +84,6 @@ impl StopReason {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum StartError {
     #[error(transparent)]
     StateMachine(#[from] StateMachineError),
@@ -130,7 +127,6 @@ pub enum StartError {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum ProposeError {
     #[error("this node is not the leader{}", leader.map(|id| format!("; node {id} is")).unwrap_or_default())]
     NotLeader { leader: Option<u64> },
@@ -149,7 +145,6 @@ pub enum ProposeError {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum FlushError {
     #[error("cannot decode the flushed position: {0}")]
     Position(#[source] DecodeError),
@@ -165,7 +160,6 @@ pub enum FlushError {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum BarrierError {
     #[error("this node is not the leader{}", leader.map(|id| format!("; node {id} is")).unwrap_or_default())]
     NotLeader { leader: Option<u64> },
@@ -178,7 +172,6 @@ pub enum BarrierError {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum ChangeError {
     /// The change may still be committed.
     #[error("the leadership ended during the change")]

@@ -1,6 +1,5 @@
 //! Frames over a byte stream between two members. Each frame follows its length, as four bytes in little-endian order.
 
-use std::fmt;
 use std::io::{self, ErrorKind};
 use std::time::Duration;
 
@@ -21,6 +20,8 @@ pub trait Duplex: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> Duplex for S {}
 
 /// A connection to another member. Every error means that the member is unreachable, and ends the link.
+#[derive(derive_more::Debug)]
+#[debug("Link(..)")]
 pub struct Link {
     pub(crate) reader: FrameReader,
     pub(crate) writer: FrameWriter,
@@ -49,12 +50,6 @@ impl Link {
     /// Waits for the next frame, without a timeout. It is cancel safe.
     pub async fn receive(&mut self) -> io::Result<Bytes> {
         self.reader.receive().await
-    }
-}
-
-impl fmt::Debug for Link {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Link").finish_non_exhaustive()
     }
 }
 

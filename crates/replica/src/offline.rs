@@ -11,7 +11,6 @@ use crate::raft::log_index;
 use crate::replica::{Replica, ReplicaConfig};
 
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum CopyError {
     #[error("cannot decode a record: {0}")]
     Record(#[from] DecodeError),

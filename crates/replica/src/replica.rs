@@ -1,6 +1,5 @@
 //! [`Replica`], the public handle of this crate. It connects the write-ahead log, the Raft node and the state machine.
 
-use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -32,7 +31,8 @@ impl Default for ReplicaConfig {
 /// A running replica. Clones are handles of the same one.
 ///
 /// It runs until [`Replica::shutdown`] or a failure; dropping the handles does not stop it.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("Replica({:?})", *shared.leadership.borrow())]
 pub struct Replica {
     shared: Arc<Shared>,
 }
@@ -217,12 +217,5 @@ impl Replica {
             reason if reason.needs_restart() => Ok(()),
             reason => Err(reason),
         }
-    }
-}
-
-impl fmt::Debug for Replica {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let leadership = self.shared.leadership.borrow();
-        f.debug_struct("Replica").field("leadership", &*leadership).finish_non_exhaustive()
     }
 }

@@ -1,7 +1,5 @@
 //! The errors of the log: [`OpenError`] for recovery, and [`LogError`] for every later call.
 
-use std::fmt;
-
 use thiserror::Error;
 
 use crate::disk::DiskError;
@@ -9,7 +7,6 @@ use crate::disk::DiskError;
 /// Why the log cannot be opened. An attempt that fails with `Corrupt`, `MissingSegment` or `NewerFormat` leaves the
 /// segments unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[non_exhaustive]
 pub enum OpenError {
     /// Durable bytes have changed (P28, D12). A torn tail is above the synced position, so it is never reported as
     /// corruption.
@@ -38,7 +35,6 @@ pub enum OpenError {
 
 /// Why a call on an open log failed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[non_exhaustive]
 pub enum LogError {
     /// A write or a sync failed. The log is poisoned from here on (D12).
     #[error("log I/O error: {0}")]
@@ -66,23 +62,14 @@ pub enum LogError {
 }
 
 /// The part of a segment that is corrupt.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+#[display(rename_all = "lowercase")]
 pub enum Corruption {
+    #[display("segment header")]
     SegmentHeader,
+    #[display("batch header")]
     BatchHeader,
     Record,
     /// The checksums are valid, but the contents contradict the preceding data.
     Sequence,
-}
-
-impl fmt::Display for Corruption {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(match self {
-            Corruption::SegmentHeader => "segment header",
-            Corruption::BatchHeader => "batch header",
-            Corruption::Record => "record",
-            Corruption::Sequence => "sequence",
-        })
-    }
 }

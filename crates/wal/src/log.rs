@@ -3,7 +3,6 @@
 //! `append` writes records to the file, where they survive a crash of the process but not a power loss. `sync` fsyncs
 //! them. A change must not be acknowledged before `sync` has returned.
 
-use std::fmt;
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -23,6 +22,8 @@ use crate::segment_chain::SegmentChain;
 
 /// A write-ahead log on `D`. After a failed write or fsync the log is poisoned: `failure` is set, and the segments are
 /// never touched again (D12).
+#[derive(derive_more::Debug)]
+#[debug("Log({:?}, {:?}, {:?}, {failure:?})", self.first_index(), self.last_index(), chain.position())]
 pub struct Log<D: Disk> {
     chain: SegmentChain<D>,
     catalog: Catalog,
@@ -166,18 +167,6 @@ impl<D: Disk> Log<D> {
             }
         }
         Ok(())
-    }
-}
-
-impl<D: Disk> fmt::Debug for Log<D> {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter
-            .debug_struct("Log")
-            .field("first_index", &self.first_index())
-            .field("last_index", &self.last_index())
-            .field("position", &self.chain.position())
-            .field("failure", &self.failure)
-            .finish()
     }
 }
 

@@ -12,7 +12,6 @@ mod group_commit;
 mod log_thread;
 mod state;
 
-use std::fmt;
 use std::ops::Range;
 use std::sync::mpsc;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -33,7 +32,8 @@ use state::Shared;
 pub(crate) type Callback = Box<dyn FnOnce(Result<(), LogError>) + Send>;
 
 /// A cloneable handle to the log. The writer thread stops on `shutdown`, or when the last handle is dropped.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("LogWriter({:?}, {:?})", self.first_index(), self.last_index())]
 pub struct LogWriter {
     owner: Arc<Owner>,
 }
@@ -192,15 +192,5 @@ impl LogThread {
 impl Drop for Owner {
     fn drop(&mut self) {
         self.stop();
-    }
-}
-
-impl fmt::Debug for LogWriter {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter
-            .debug_struct("LogWriter")
-            .field("first_index", &self.first_index())
-            .field("last_index", &self.last_index())
-            .finish()
     }
 }

@@ -1,15 +1,13 @@
 //! The addresses in an envelope. None of them chooses a host: the destination keeps only its queue, and the address for
 //! receipts only its path.
 
-use std::fmt;
-
 use handfast_protocol::{QueueName, RemoteName};
 use url::{Position, Url};
 
 use crate::limits::TEXT_BYTES_MAX;
 
 /// The path and query of a queue on the sender's machine. It is below `/msmq/`, and is printable ASCII.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
 pub struct ReceiptPath(String);
 
 impl ReceiptPath {
@@ -26,12 +24,6 @@ impl ReceiptPath {
     /// The reverse of `to_string`.
     pub fn stored(path: &str) -> Option<ReceiptPath> {
         ReceiptPath::of_url(&format!("http://localhost{path}"))
-    }
-}
-
-impl fmt::Display for ReceiptPath {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
     }
 }
 

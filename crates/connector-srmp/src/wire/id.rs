@@ -1,13 +1,12 @@
 //! The ids of messages and streams, each a GUID and a number.
 
-use std::fmt;
-
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use uuid::Uuid;
 
 /// The id of a message. It is displayed as in an envelope: `uuid:NUMBER@GUID`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+#[display("uuid:{ordinal}@{manager}")]
 pub struct MsmqId {
     pub manager: Uuid,
     pub ordinal: u64,
@@ -38,14 +37,9 @@ impl MsmqId {
     }
 }
 
-impl fmt::Display for MsmqId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "uuid:{}@{}", self.ordinal, self.manager)
-    }
-}
-
 /// The id of a stream. It is displayed as in an envelope: `uid:GUID\NUMBER`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+#[display("uid:{manager}\\{number}")]
 pub struct StreamId {
     manager: Uuid,
     number: u64,
@@ -55,11 +49,5 @@ impl StreamId {
     pub fn parse(text: &str) -> Option<StreamId> {
         let (manager, number) = text.strip_prefix("uid:")?.split_once('\\')?;
         Some(StreamId { manager: manager.parse().ok()?, number: number.parse().ok()? })
-    }
-}
-
-impl fmt::Display for StreamId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "uid:{}\\{}", self.manager, self.number)
     }
 }

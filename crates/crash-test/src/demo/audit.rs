@@ -6,7 +6,8 @@ use std::path::PathBuf;
 use anyhow::Context;
 use handfast_admin::TransactionFilter;
 use handfast_admin::prelude::*;
-use handfast_client::{Handfast, PeekOptions};
+use handfast_client::Handfast;
+use handfast_protocol::QueueName;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -15,8 +16,6 @@ use crate::demo::ledger::Written;
 use crate::demo::orders::Orders;
 use crate::demo::processes::Kills;
 use crate::demo::settings::LINE;
-
-const PAGE: u32 = 1_000;
 
 /// The result of a demo run. It adds up if every order is either written and forwarded or dead-lettered, and all error
 /// counts are 0.
@@ -92,16 +91,9 @@ impl Found {
 
 /// Returns the input line number of each message in a queue, in queue order.
 async fn lines_in(handfast: &Handfast, queue: &str) -> anyhow::Result<Vec<u64>> {
-    let (mut lines, mut after) = (Vec::new(), None);
-    loop {
-        let page = handfast.peek(queue, PeekOptions::new().after(after).limit(PAGE).body_bytes(u32::MAX)).await?;
-        let Some(last) = page.last() else { return Ok(lines) };
-        after = Some(last.place);
-        for message in &page {
-            let line = line_of(&handfast.peeked_body(message).await?);
-            lines.push(line.with_context(|| format!("a message in {queue} has no line number"))?);
-        }
-    }
+    let messages = crate::audit::messages(handfast, &QueueName::new(queue)?).await?;
+    let lines: Option<_> = messages.iter().map(|(_, body)| line_of(body)).collect();
+    lines.with_context(|| format!("a message in {queue} has no line number"))
 }
 
 pub fn line_of(body: &[u8]) -> Option<u64> {

@@ -43,7 +43,8 @@ pub(super) struct ResultSize {
     pub rows: usize,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, derive_more::Display)]
+#[display("kill {number}: {} {moment}, during {input}", processes.join(", "))]
 pub struct Kill {
     pub(super) number: usize,
     pub(super) run: u32,
@@ -119,13 +120,6 @@ impl Report {
 fn indented(f: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
     let escape = |c: char| if c.is_control() && c != '\t' { c.escape_default().to_string() } else { c.to_string() };
     text.lines().try_for_each(|line| writeln!(f, "  {}", line.chars().map(escape).collect::<String>()))
-}
-
-impl fmt::Display for Kill {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Kill { number, processes, moment, input, .. } = self;
-        write!(f, "kill {number}: {} {moment}, during {input}", processes.join(", "))
-    }
 }
 
 impl fmt::Display for Difference {

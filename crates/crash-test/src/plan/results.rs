@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::anyhow;
 use handfast_client::PeekedMessage;
 use handfast_db::QueryResult;
-use handfast_protocol::{QueueName, QueuePart};
+use handfast_protocol::QueuePart;
 use serde_json::value::RawValue;
 use tokio::time::{sleep, timeout};
 
@@ -98,7 +98,7 @@ impl System<'_> {
             Source::Queue { server, queue } => {
                 let mut messages = Vec::new();
                 for part in [queue.clone(), queue.with(QueuePart::Later)] {
-                    messages.extend(self.messages(*server, &part).await?);
+                    messages.extend(audit::messages(&self.servers[*server].client, &part).await?);
                 }
                 let dead = messages.iter().filter_map(|(peeked, _)| peeked.message.dead_letter.as_ref());
                 causes.extend(dead.map(|dead| format!("{}: {}", dead.reason, dead.error)));
@@ -111,10 +111,6 @@ impl System<'_> {
                 lines.map(|line| row_of_text("line", line)).collect()
             }
         })
-    }
-
-    async fn messages(&self, server: usize, queue: &QueueName) -> anyhow::Result<Vec<(PeekedMessage, bytes::Bytes)>> {
-        Ok(audit::messages(&self.servers[server].client, queue).await?)
     }
 }
 

@@ -17,7 +17,8 @@ pub struct ClusterReport {
 }
 
 /// For each fault, the longest time between two commits of the application until the cluster was healthy again.
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, derive_more::Display)]
+#[display("{median:.0} ms median, {p95:.0} ms p95, {longest:.0} ms max, {} samples", each.len())]
 pub struct Gaps {
     pub median: f64,
     pub p95: f64,
@@ -52,13 +53,6 @@ impl std::fmt::Display for ClusterReport {
             write!(f, ", {reads_checked} reads at the old leader")?;
         }
         Ok(())
-    }
-}
-
-impl std::fmt::Display for Gaps {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Gaps { median, p95, longest, each } = self;
-        write!(f, "{median:.0} ms median, {p95:.0} ms p95, {longest:.0} ms max, {} samples", each.len())
     }
 }
 

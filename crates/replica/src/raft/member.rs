@@ -1,7 +1,6 @@
 //! [`Member`], the public handle of a replica in a cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -37,7 +36,8 @@ pub struct MemberConfig {
 }
 
 /// A running member. Clones are handles of the same one. It stops with its [`Replica`].
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("Member({id:?}, {replica:?})")]
 pub struct Member {
     pub(super) id: u64,
     pub(super) replica: Replica,
@@ -173,11 +173,5 @@ impl Member {
     /// A member whose disk is nearly full takes no entries from the leader, because a full log would stop it (P82).
     pub fn set_refuses_entries(&self, refuses: bool) {
         self.refuses_entries.store(refuses, Ordering::Relaxed);
-    }
-}
-
-impl fmt::Debug for Member {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Member").field("id", &self.id).field("replica", &self.replica).finish_non_exhaustive()
     }
 }

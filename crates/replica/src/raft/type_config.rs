@@ -1,7 +1,5 @@
 //! The type parameters of openraft, and short aliases for the resulting types.
 
-use std::fmt;
-
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -39,19 +37,8 @@ pub(crate) type Vote = openraft::type_config::alias::VoteOf<TypeConfig>;
 pub(crate) type FlushMark = openraft::type_config::alias::SnapshotMetaOf<TypeConfig>;
 
 /// A proposed payload. The serde traits exist only because openraft requires them; the stored form is defined in
-/// `codec.rs`.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// `codec.rs`. It prints only its size, to keep message contents out of diagnostic logs.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, derive_more::Debug, derive_more::Display)]
+#[debug("{self}")]
+#[display("{} bytes", _0.len())]
 pub(crate) struct Payload(pub Bytes);
-
-impl fmt::Display for Payload {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} bytes", self.0.len())
-    }
-}
-
-/// Prints only the size, to keep message contents out of diagnostic logs.
-impl fmt::Debug for Payload {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}

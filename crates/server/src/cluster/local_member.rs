@@ -4,7 +4,6 @@
 //! (P84).
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -86,6 +85,8 @@ pub(super) struct Local {
     pub view: Option<View>,
 }
 
+#[derive(derive_more::Debug)]
+#[debug("LocalMember({raft:?})")]
 pub struct LocalMember {
     pub(super) profile: Arc<Profile>,
     pub(super) raft: Member,
@@ -277,12 +278,6 @@ impl MemberPort {
 
     pub fn replica(&self) -> &handfast_replica::Replica {
         self.member.raft.replica()
-    }
-}
-
-impl fmt::Debug for LocalMember {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("LocalMember").field("raft", &self.raft).finish_non_exhaustive()
     }
 }
 

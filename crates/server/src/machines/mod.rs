@@ -20,7 +20,6 @@ mod membership;
 mod token;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 
@@ -41,6 +40,8 @@ use crate::limits::{MACHINE_CHECK_EVERY, TOPOLOGIES_PRESENTED_MAX};
 use crate::rpc::unary::address_list;
 use crate::runtime::core_thread::{Core, Stopped};
 
+#[derive(derive_more::Debug)]
+#[debug("Machines(..)")]
 pub struct Machines {
     core: Core,
     cluster: Arc<Cluster>,
@@ -165,11 +166,5 @@ impl Machines {
                 () = task => {}
             }
         });
-    }
-}
-
-impl fmt::Debug for Machines {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Machines").finish_non_exhaustive()
     }
 }

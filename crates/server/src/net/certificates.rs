@@ -43,6 +43,8 @@ pub enum Source {
     Files { certificate: PathBuf, key: PathBuf },
 }
 
+#[derive(derive_more::Debug)]
+#[debug("Certificates(..)")]
 pub struct Certificates {
     source: Source,
     current: Mutex<Current>,
@@ -106,12 +108,6 @@ impl Certificates {
             }
         }
         current.clone()
-    }
-}
-
-impl std::fmt::Debug for Certificates {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Certificates(..)")
     }
 }
 

@@ -1,7 +1,6 @@
 //! The open sessions of this server, with what an operator needs to recognize and close each one.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::net::IpAddr;
 use std::str::FromStr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -40,16 +39,11 @@ impl Transport {
 
 /// The id of a session for operators, such as `4-1027`. Connection ids start again in each process, so without the
 /// epoch an operator could close a stranger's session after a restart or a failover.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+#[display("{epoch}-{}", connection.0)]
 pub struct SessionId {
     pub epoch: u64,
     pub connection: ConnectionId,
-}
-
-impl fmt::Display for SessionId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}-{}", self.epoch, self.connection.0)
-    }
 }
 
 impl FromStr for SessionId {

@@ -2,7 +2,6 @@
 //!
 //! Both roles run the same state machine. A standalone coordinator has no queues, and refuses queue requests.
 
-use std::fmt;
 use std::str::FromStr;
 
 use handfast_state_machine::{Request, policy};
@@ -11,11 +10,13 @@ use handfast_wire::v1::refusal::Code;
 
 use crate::rpc::convert;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 pub enum Role {
     /// `handfast serve`
+    #[display("queue manager")]
     QueueManager,
     /// `handfast-coordinator serve`
+    #[display("coordinator")]
     Coordinator,
 }
 
@@ -44,16 +45,6 @@ impl Role {
             let text = "this is a coordinator and has no queues; connect to a queue manager, and register any other one \
                         there with: handfast resource add NAME --service URL";
             convert::refused(Code::NotHere, text)
-        })
-    }
-}
-
-/// The role in words, such as `queue manager`.
-impl fmt::Display for Role {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Role::QueueManager => "queue manager",
-            Role::Coordinator => "coordinator",
         })
     }
 }

@@ -1,7 +1,6 @@
 //! I/O errors with the operation and the file name. They are cloneable, so that every caller in a failed group commit
 //! receives the same error.
 
-use std::fmt;
 use std::io;
 
 use thiserror::Error;
@@ -17,25 +16,28 @@ pub struct DiskError {
 }
 
 /// The operation that failed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+#[display(rename_all = "lowercase")]
 pub enum Operation {
     Create,
     Open,
     List,
     Remove,
     Rename,
+    #[display("fsync directory")]
     SyncDirectory,
     Write,
     Read,
+    #[display("fsync")]
     Sync,
+    #[display("preallocate")]
     Allocate,
+    #[display("get the size of")]
     Length,
 }
 
 /// Why the operation failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[non_exhaustive]
 pub enum Cause {
     #[error("no such file or directory")]
     NotFound,
@@ -72,23 +74,5 @@ impl Cause {
             io::ErrorKind::UnexpectedEof => Cause::UnexpectedEnd,
             kind => error.raw_os_error().map_or(Cause::Kind(kind), Cause::System),
         }
-    }
-}
-
-impl fmt::Display for Operation {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(match self {
-            Operation::Create => "create",
-            Operation::Open => "open",
-            Operation::List => "list",
-            Operation::Remove => "remove",
-            Operation::Rename => "rename",
-            Operation::SyncDirectory => "fsync directory",
-            Operation::Write => "write",
-            Operation::Read => "read",
-            Operation::Sync => "fsync",
-            Operation::Allocate => "preallocate",
-            Operation::Length => "get the size of",
-        })
     }
 }

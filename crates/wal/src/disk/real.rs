@@ -1,7 +1,6 @@
 //! The production implementation of [`Disk`]. Every write, fsync and preallocation of the log reaches the operating
 //! system here.
 
-use std::fmt;
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -24,14 +23,9 @@ pub struct RealDisk {
 }
 
 /// Receives the latency of each file fsync.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("Observer")]
 struct Observer(Arc<dyn Fn(Duration) + Send + Sync>);
-
-impl fmt::Debug for Observer {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("Observer")
-    }
-}
 
 /// One open file of a `RealDisk`.
 #[derive(Debug)]

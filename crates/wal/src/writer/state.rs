@@ -1,7 +1,6 @@
 //! The queue of pending appends, shared between callers and the writer thread. It also implements backpressure: callers
 //! block while the queue is full or a segment must be allocated.
 
-use std::fmt;
 use std::mem;
 use std::ops::Range;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
@@ -55,6 +54,8 @@ pub(super) struct State {
 }
 
 /// One append that is not yet written.
+#[derive(derive_more::Debug)]
+#[debug("Pending({} records from {first_serial})", records.len())]
 pub(super) struct Pending {
     pub(super) records: Vec<Record>,
     first_serial: u64,
@@ -90,16 +91,6 @@ pub(super) struct CommitGroup {
     /// The oldest segment with a live entry once this group is durable. Every purge that the catalog knows is in this
     /// group or an earlier one.
     pub(super) lowest_live: Sequence,
-}
-
-impl fmt::Debug for Pending {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter
-            .debug_struct("Pending")
-            .field("records", &self.records.len())
-            .field("first_serial", &self.first_serial)
-            .finish()
-    }
 }
 
 impl Work {

@@ -10,27 +10,21 @@ use super::{Engine, Format};
 
 pub type Named<T> = BTreeMap<Spanned<String>, T>;
 
-#[derive(Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct Plan {
     pub definitions: Option<Spanned<PathBuf>>,
     pub port: Option<Spanned<u16>>,
     pub coordinator: Option<Spanned<bool>>,
-    #[serde(default)]
     pub setup: Vec<Spanned<String>>,
     pub stall_timeout: Option<Spanned<String>>,
     pub connect_timeout: Option<Spanned<String>>,
     pub settle_time: Option<Spanned<String>>,
     pub backlog: Option<Spanned<usize>>,
-    #[serde(default)]
     pub servers: Named<Server>,
-    #[serde(default)]
     pub databases: Named<Database>,
-    #[serde(default)]
     pub programs: Named<Program>,
-    #[serde(default)]
     pub inputs: Vec<Input>,
-    #[serde(default)]
     pub results: Vec<Spanned<Result>>,
 }
 

@@ -1,7 +1,6 @@
 //! The console's authorization code flow with PKCE (S37). The browser keeps a login's state in a cookie, so a login
 //! takes no memory here, and can end at another member than it began.
 
-use std::fmt;
 use std::sync::Arc;
 
 use base64::Engine;
@@ -34,7 +33,8 @@ pub enum LoginError {
 }
 
 /// A login that is under way. Its `state`, `nonce` and code verifier are hashes of all its fields.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("Login({issuer:?})")]
 pub struct Login {
     secret: String,
     issuer: String,
@@ -121,12 +121,6 @@ impl Login {
             }
             _ => error.to_string(),
         })
-    }
-}
-
-impl fmt::Debug for Login {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Login").field("issuer", &self.issuer).finish_non_exhaustive()
     }
 }
 

@@ -1,7 +1,5 @@
 //! Parses and checks JSON Web Tokens (S34). Keys and URLs in a token's header are ignored.
 
-use std::fmt;
-
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use handfast_access::limits::TEXT_BYTES_MAX;
@@ -28,6 +26,8 @@ const LOGIN_CLAIMS: [&str; 3] = ["auth_time", "acr", "amr"];
 const CLIENT_CLAIMS: [&str; 3] = ["client_id", "cid", "azp"];
 
 /// A token whose signature has not been verified.
+#[derive(derive_more::Debug)]
+#[debug("Token(..)")]
 pub struct Token<'a> {
     header: Value,
     payload: Value,
@@ -95,12 +95,6 @@ impl<'a> Token<'a> {
     pub fn verify(&self, keys: &KeySet, now: Timestamp) -> Result<Claims, TokenError> {
         keys.verify(self.header["kid"].as_str(), self.algorithm(), self.signed.as_bytes(), &self.signature)?;
         Claims::read(self.header["typ"].as_str().unwrap_or("JWT"), self.payload.clone(), now)
-    }
-}
-
-impl fmt::Debug for Token<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Token(..)")
     }
 }
 

@@ -98,6 +98,8 @@ fn first_label(address: &MemberAddress) -> Option<&str> {
     address.host().split('.').next().filter(|_| address.host().parse::<IpAddr>().is_err())
 }
 
+#[derive(derive_more::Debug)]
+#[debug("Discovery({list:?}, {own:?})")]
 pub struct Discovery {
     pub(super) list: MemberList,
     pub(super) own: MemberAddress,
@@ -185,12 +187,6 @@ impl Discovery {
         {
             tracing::warn!(%error, "cannot remove the file {FORMING} of the data directory");
         }
-    }
-}
-
-impl fmt::Debug for Discovery {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Discovery").field("list", &self.list).field("own", &self.own).finish_non_exhaustive()
     }
 }
 

@@ -1,6 +1,5 @@
 //! What other tasks send to the core thread, and where the response to a request goes.
 
-use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -119,10 +118,6 @@ pub enum Input {
 }
 
 /// A function that reads the replicated state, also at a follower.
+#[derive(derive_more::Debug)]
+#[debug("StateReader(..)")]
 pub struct StateReader(pub(super) Box<dyn FnOnce(&State) + Send>);
-
-impl fmt::Debug for StateReader {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("StateReader(..)")
-    }
-}

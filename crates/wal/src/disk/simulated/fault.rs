@@ -2,7 +2,6 @@
 
 /// A scheduled fault. `nth` counts calls from the moment of scheduling; 0 is the next call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-#[non_exhaustive]
 pub enum Fault {
     /// The nth write changes nothing and fails with EIO.
     WriteError { nth: u64 },
