@@ -9,7 +9,7 @@ use axum::extract::{FromRequestParts, Path, Query};
 use axum::http::request::Parts;
 use handfast_admin::TransactionName;
 use handfast_client::{queue_name, queue_to_read};
-use handfast_protocol::{KeyId, MessageId, MessageIdError, QueueName, duration_text, parse_duration};
+use handfast_protocol::{KeyId, MessageId, QueueName, duration_text, parse_duration};
 use serde::de::DeserializeOwned;
 use utoipa::IntoParams;
 use utoipa::openapi::path::{Parameter, ParameterBuilder, ParameterIn};
@@ -20,7 +20,11 @@ use super::Problem;
 use super::party::Party;
 
 pub fn message_id(text: &str) -> Result<MessageId, Problem> {
-    text.parse().map_err(|error: MessageIdError| Problem::malformed(error.to_string()))
+    MessageId::from_str(text).map_err(malformed)
+}
+
+fn malformed(error: impl Display) -> Problem {
+    Problem::malformed(error.to_string())
 }
 
 /// Defines an extractor for a part of the path, with its name in the pattern, its description, and its parser.
@@ -35,7 +39,7 @@ macro_rules! in_path {
 
             async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<$kind, Problem> {
                 let text = text_in_path(parts, state, $name).await?;
-                $parse(&text).map($kind).map_err(|error| Problem::malformed(error.to_string()))
+                $parse(&text).map($kind).map_err(malformed)
             }
         }
 
