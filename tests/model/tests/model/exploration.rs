@@ -24,7 +24,10 @@ where
 }
 
 /// Panics unless every property holds in every state, and every rare state was reached.
-pub fn assert_properties<M: Model<State: Debug, Action: Debug>>(checker: &impl Checker<M>, name: &str) {
+pub fn assert_properties<M>(checker: &impl Checker<M>, name: &str)
+where
+    M: Model<State: Debug + Clone + PartialEq, Action: Debug + Clone + PartialEq>,
+{
     let discoveries = checker.discoveries();
     for property in checker.model().properties() {
         match (property.expectation, discoveries.get(property.name)) {
