@@ -24,8 +24,6 @@ export interface Framework {
   transaction(run: (open: Open) => Promise<unknown>): Promise<unknown>;
   executeOnPool: Execute;
   close(): Promise<unknown>;
-  /** Its driver is not pg. */
-  hidesConnection?: boolean;
 }
 
 type Opener = (url: string) => Framework | Promise<Framework>;
@@ -167,7 +165,7 @@ function testWorker(db: Framework): void {
     await assertStored(DONE);
   });
 
-  test("a handler stores nothing after its refused COMMIT", { skip: db.hidesConnection }, async () => {
+  test("a handler stores nothing after its refused COMMIT", async () => {
     const [worker] = loggingWorker(hf);
     worker.handler("orders", { within: { shop } }, async (_, order, { shop: open }) => {
       await open.insert("lamp");

@@ -131,7 +131,7 @@ export class Joins {
     const { id, dependent, worker, millisecondsLeft } = this.work;
     // Zero asks for no guards.
     const limitMs = marker === EnlistMarker.WITHIN && worker?.hasAdapter ? Math.max(1, millisecondsLeft) : 0;
-    return { gtrid: id ?? "", resource, dependent, marker, script: true, limitMs };
+    return { gtrid: id ?? "", resource, dependent, marker, script: true, limitMs, endsSession: limitMs > 0 };
   }
 
   async #requestEnlist(session: Session, name: string, marker?: number, anchor?: Anchor): Promise<Described> {

@@ -22,6 +22,5 @@ testFramework("postgres.js", "nightly/postgres.test.ts", (url) => {
     transaction: (run) => sql.begin((t) => run(openOf(t))),
     executeOnPool: (text) => sql.unsafe(text),
     close: () => sql.end(),
-    hidesConnection: true,
   };
 });
