@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: e6af478a21ec12f2a6f213d34aa70f26a711ef3f9dc0f4e826f5887c4ff819b0
+// Digest of its definitions: df2aab76a789d2a83f32c96ff660ae336ee6c5a0927b811faf254368b32d3754
 namespace Handfast;
 
 /// <summary>The fields of the protocol's messages, and the values of its enums.</summary>
