@@ -120,6 +120,10 @@ pub fn is_statement_error(statement: &Statement, error: &Error) -> bool {
     }
 }
 
+pub fn is_call_with_values(statement: &Statement) -> bool {
+    statement.words.first() == "CALL" && !statement.parameters.is_empty()
+}
+
 /// The session only reads, so the transaction that was begun is over.
 const READ_ONLY: u16 = 1792;
 

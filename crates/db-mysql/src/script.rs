@@ -244,7 +244,9 @@ pub fn fault(ReportedError { number, message, .. }: ReportedError<'_>, step: Ste
         (_, 1305) if message.contains(XA_SAVEPOINT) => ScriptFault::RolledBack,
         (_, 1399) => ScriptFault::RolledBack,
         (_, 1305) if message.contains(PLAIN_SAVEPOINT) => ScriptFault::Ended,
-        (_, 1048 | 1062) => ScriptFault::Unmarked,
+        // An error that follows a procedure's first result reaches the next statement, but is the program's.
+        (Step::Open, 1062) => ScriptFault::Unmarked,
+        (_, 1048) if message.is_empty() || message.contains("'outcome'") => ScriptFault::Unmarked,
         (_, 2014) => ScriptFault::StillRunning,
         _ => return None,
     })

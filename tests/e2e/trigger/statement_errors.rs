@@ -120,6 +120,17 @@ fn p242_a_procedure_cannot_commit_at_mariadb_and_stores_its_rows_once_at_mysql()
 }
 
 #[test]
+fn p242_the_rollback_in_a_procedures_error_handler_counts_against_its_message() {
+    let (server, database) = (with_queues("2"), MariadbServer::start(&[]).unwrap());
+    let book = "create procedure book(n int) begin declare exit handler for sqlexception begin rollback; resignal; end; \
+                insert into sale values (n); end";
+    database.sql(&format!("create table sale (id int check (id > 1));\ndelimiter //\n{book}")).unwrap();
+    server.run(&["resource", "add", "ledger", "--database", &database.url()]).done();
+    assert_first_dead_lettered(&server, &run(&server, &["call book(:id)"]), "");
+    assert_eq!(database.sql("select id from sale").unwrap(), "2");
+}
+
+#[test]
 fn p22_a_statement_that_is_never_prepared_stops_only_a_trigger_with_two_phases() {
     let [(marker, _one), (two_phase, _other)] = MODES.map(|mode| with_ledger(mode, SCHEMA));
     for statement in ["notify booking", "select pg_notify('booking', :id::text)", "create temp table a (b int)"] {

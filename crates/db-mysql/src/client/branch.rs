@@ -54,15 +54,14 @@ impl MysqlStatementError {
         }
     }
 
+    fn is_refused_in_xa(&self) -> bool {
+        matches!(self, MysqlStatementError::Database { cause: Error::Server(error), .. } if error.code == REFUSED_IN_XA)
+    }
+
     fn stopped(&self, index: Option<usize>, fault: Fault) -> Stopped {
         let is_conflict = matches!(self, MysqlStatementError::Database { cause, .. } if is_conflict(cause));
         let has_ended = matches!(self, MysqlStatementError::Ended { .. });
-        let advice = match self {
-            MysqlStatementError::Database { cause: Error::Server(error), .. } if error.code == REFUSED_IN_XA => {
-                "; a procedure must not end the transaction"
-            }
-            _ => "",
-        };
+        let advice = if self.is_refused_in_xa() { "; a procedure must not end the transaction" } else { "" };
         Stopped { index, fault, error: self.words() + advice, has_ended, is_conflict }
     }
 

@@ -459,6 +459,8 @@ mod tests {
             ("CLOSE: postgres|23503", Kind::Message, false),
             ("CLOSE: postgres|23505||handfast_outcome_pkey?", Kind::Outage, true),
             ("CLOSE: postgres|34000||handfast_guard?", Kind::Reject, false),
+            ("CLOSE: mysql|1062||Duplicate entry 'lamp' for key 'PRIMARY'", Kind::Message, false),
+            ("CLOSE: mysql|1048||Column 'outcome' cannot be null", Kind::Outage, true),
             ("CLOSE: mysql|1305||handfast_begun_?", Kind::Reject, false),
             ("CLOSE: mysql|1305||handfast_xa_?", Kind::Unknown, true),
             ("mysql|1213 & ROLL_BACK: mysql|1399", Kind::Outage, true),

@@ -14,7 +14,8 @@ use crate::client::blocked::{WAITS_BEGUN, watch_for_locks};
 use crate::client::connection::MysqlConnection;
 use crate::client::pipeline::is_command;
 use crate::fault::{
-    DATA_TRUNCATED, DEPEND_ON_VALUES, ENUM_COLUMNS, StatementStage, is_of_schema, is_statement_error, of_mysql,
+    DATA_TRUNCATED, DEPEND_ON_VALUES, ENUM_COLUMNS, StatementStage, is_call_with_values, is_of_schema,
+    is_statement_error, of_mysql,
 };
 use crate::run::read;
 use crate::values::{self, Unfit};
@@ -152,6 +153,8 @@ impl MysqlBranch {
             return Err(Stopped::new(index, Fault::World, format!("{words}: {remedy}")));
         }
         let fault = match fault {
+            // The error handler of a procedure rolls back only for some values.
+            Fault::Statement if error.is_refused_in_xa() && is_call_with_values(bound.statement) => Fault::Message,
             Fault::Statement if self.takes(&sql, &values::neutral(bound.statement)).await => Fault::Message,
             _ if is_statement_error(bound.statement, cause) => Fault::Statement,
             Fault::Message | Fault::Unlisted if self.is_ambiguous(cause).await => Fault::Ambiguous,
