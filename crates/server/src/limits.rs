@@ -438,3 +438,6 @@ pub const OUTBOXES_LOOK: Duration = Duration::from_secs(1);
 /// A batch of an outbox waits so long for phase two of its predecessor, and asks at this interval.
 pub const PREDECESSOR_WAIT: Duration = Duration::from_millis(200);
 pub const PREDECESSOR_LOOK: Duration = Duration::from_millis(1);
+
+/// A queue with more held messages is paused without a search for those of the transaction (P244).
+pub const HELD_SEARCHED_MAX: usize = 1_000;

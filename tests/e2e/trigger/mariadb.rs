@@ -172,18 +172,21 @@ fn p244_rows_that_a_rollback_leaves_make_a_dead_letter_and_pause_the_queue() {
     for order in ["{\"id\": 1}", "{\"id\": 2}"] {
         server.run(&["send", "orders", order]).ok();
     }
+    server.run(&["send", "shipments", "lamp"]).ok();
     with_client(&server, async |handfast| {
         let (mut tx, _) = handfast.begin_receive("orders", Duration::from_secs(30)).await.unwrap().unwrap();
+        let _of_another_handler = handfast.begin_receive("shipments", Duration::from_secs(30)).await.unwrap().unwrap();
         tx.mysql("ledger").await.unwrap().exec_drop("call note(1)", ()).await.unwrap();
         assert!(matches!(tx.rollback(Blame::None).await.unwrap(), Blame::Reject { .. }));
     });
-    let is_paused = || server.run_line("queue show orders --output json").json().to_string().contains("\"receives\"");
-    assert!(is_paused());
+    let is_paused =
+        |queue| server.run(&["queue", "show", queue, "--output", "json"]).json().to_string().contains("\"receives\"");
+    assert!(is_paused("orders") && !is_paused("shipments"));
 
     server.run_line("queue resume orders").done();
     super::write(&server, &["call note(:id)", "insert into booking values (:id)"]);
     server.run_line("trigger run trigger.toml --until-empty");
-    assert!(is_paused());
+    assert!(is_paused("orders"));
     assert_eq!(database.sql("select group_concat(id) from archive.history").unwrap(), "1,2");
     assert_eq!(dead_letters(&server).iter().filter(|[.., error]| error.contains("those rows remain")).count(), 2);
 }

@@ -7,7 +7,7 @@ use handfast_drivers::script::{ScriptFault, Step};
 use handfast_drivers::{Database, ErrorClass, ReportedError, databases};
 use handfast_protocol::limits::CAUSES_MAX;
 use handfast_protocol::marker::COPY_ERROR;
-use handfast_protocol::{ConnectionId, QueueName, Resource, ResourceKind, Settings};
+use handfast_protocol::{ConnectionId, GlobalId, Gtrid, QueueName, Resource, ResourceKind, Settings, Xid};
 use handfast_queue::leader;
 use handfast_state_machine::inspection::{Inspected, Inspection};
 use handfast_state_machine::{Request, Response};
@@ -19,6 +19,7 @@ use handfast_wire::{rollback_headers, v1};
 use super::enum_columns::EnumColumns;
 use super::unary::AdminService;
 use crate::auth::authenticator::Principal;
+use crate::limits::HELD_SEARCHED_MAX;
 
 /// The SQLSTATEs of lost connections, conflicts and timeouts, for an error whose database is not known.
 const STANDARD_OUTAGES: [&str; 3] = ["08", "40", "HYT"];
@@ -104,6 +105,16 @@ fn blame_of(request: &mut v1::Request) -> Option<&mut v1::Blame> {
     }
 }
 
+fn gtrid_of(request: &v1::Request) -> Option<Gtrid> {
+    match request.ask.as_ref()? {
+        Ask::Rollback(v1::Rollback { gtrid, .. }) | Ask::ReportOutcome(v1::ReportOutcome { gtrid, .. }) => {
+            gtrid.parse().ok().map(|id: GlobalId| id.to_gtrid())
+        }
+        Ask::BranchRollback(v1::BranchRollback { xid, .. }) => Xid::try_from(xid.clone()?).ok().map(|xid| xid.gtrid),
+        _ => None,
+    }
+}
+
 /// Turns the report of a failed commit into a rollback, if the commit's error proves one (P241).
 fn trust_if_certain(request: &mut v1::Request) {
     let Some(Ask::ReportOutcome(v1::ReportOutcome { gtrid, blame: Some(blame), .. })) = &request.ask else { return };
@@ -122,8 +133,10 @@ impl AdminService {
         let blame = blame_of(request)?;
         let verdict = self.judge(blame).await;
         verdict.apply(blame);
-        if verdict.fault == Some(ScriptFault::RowsRemain) {
-            self.pause_held_queues(connection).await;
+        if verdict.fault == Some(ScriptFault::RowsRemain)
+            && let Some(gtrid) = gtrid_of(request)
+        {
+            self.pause_held_queues(connection, &gtrid).await;
         }
         Some(verdict)
     }
@@ -153,11 +166,17 @@ impl AdminService {
 
     /// Keeps further messages from a handler whose rows survive a rollback (P244). The session could as well reject them
     /// all, so this needs no further permission.
-    async fn pause_held_queues(&self, connection: ConnectionId) {
+    async fn pause_held_queues(&self, connection: ConnectionId, gtrid: &Gtrid) {
         let inspection = Inspection::Activity { connections: vec![connection], first: None };
         let Ok(Inspected::Activity(activities)) = self.inspect(inspection, &Principal::own()).await else { return };
         let queues = activities.into_iter().flat_map(|activity| activity.queues);
         for (name, _) in queues.filter(|(_, consumption)| consumption.held_messages > 0) {
+            // The session's other transactions belong to other handlers.
+            let held = Inspection::Held { queue: name.clone(), from: (0, 0), limit: HELD_SEARCHED_MAX };
+            let Ok(Inspected::Held { page, next }) = self.inspect(held, &Principal::own()).await else { continue };
+            if next.is_none() && page.iter().all(|message| message.xid.gtrid != *gtrid) {
+                continue;
+            }
             let state = if self.pause(name.clone()).await.is_some() { "is paused" } else { "cannot be paused" };
             tracing::error!("queue {name} {state}: {}", ScriptFault::RowsRemain.advice());
         }
