@@ -56,6 +56,18 @@ fn p242_a_join_refuses_a_commit_and_leaves_its_session_as_it_was() {
 }
 
 #[test]
+fn p242_a_join_stores_nothing_before_its_commit() {
+    let database = MariadbServer::start(&[]).unwrap();
+    let script = script_of(&database.url());
+    let failed = text(&[&script.begin, &script.open, &script.mark]);
+    database.sql(&failed).unwrap();
+    assert_eq!(
+        database.sql("select count(*) from handfast_outcome where gtrid like concat(X'0101', '%')").unwrap(),
+        "0"
+    );
+}
+
+#[test]
 fn p229_the_opening_sql_refuses_a_table_that_only_the_applications_user_can_write() {
     let database = MariadbServer::start(&[]).unwrap();
     database.sql("create user clerk; grant all on shop.* to clerk; create database archive").unwrap();

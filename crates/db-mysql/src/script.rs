@@ -50,7 +50,7 @@ pub fn join(Join { resource, id, probes, instance, allows_xa, .. }: Join<'_>) ->
     let mark = insert_marker((&tables.outcome, &tables.resource), resource, &key, "", None);
     let guards = guards(TIME_LEFT, instance);
     let mut script = Script {
-        open: vec![format!("SET {guards}, last_insert_id = 0, {check}, {}", check_engines())],
+        open: vec![format!("SET {guards}, last_insert_id = 0, {check}")],
         close: vec![format!("RELEASE {for_close}"), format!("SET {check}")],
         undo: undo(is_xa.then_some(&xid), instance),
         roll_back: statements([ROLL_BACK, &restore]),
@@ -64,6 +64,7 @@ pub fn join(Join { resource, id, probes, instance, allows_xa, .. }: Join<'_>) ->
     } else {
         script.open.push(ISOLATE.to_owned());
     }
+    add_check_of_engines(&mut script.open, instance);
     if !is_last {
         // A locking read leaves the snapshot of REPEATABLE READ to the program's first query.
         let is_registered = format!("SELECT 1 FROM {} WHERE resource_id = '{}'", tables.resource, resource.id);
@@ -107,7 +108,7 @@ pub fn guards(milliseconds_left: &str, instance: Instance) -> String {
         .map(|name| format!("@handfast_{name} = COALESCE(@handfast_{name}, @@{name} + 0)"))
         .chain([format!("{FIRST_DATABASE} = COALESCE({FIRST_DATABASE}, DATABASE())")]);
     let mut all = format!(
-        "{}, SESSION autocommit = 0, SESSION wait_timeout = LEAST(@@wait_timeout, {seconds})",
+        "{}, SESSION autocommit = 0, SESSION wait_timeout = CAST(LEAST(@@wait_timeout, {seconds}) AS UNSIGNED)",
         with_variables(&Vec::from_iter(saved).join(", "))
     );
     if instance.is_mariadb {
@@ -142,6 +143,15 @@ fn check_server(is_last: bool) -> String {
     let mut checks = vec![(TAKES_WRITES, ScriptFault::ReadOnly), (IS_FLUSHED, ScriptFault::NotFlushed)];
     checks.extend((!is_last).then_some((IS_DETACHED, ScriptFault::NotDetached)));
     Vec::from_iter(checks.iter().map(|(holds, fault)| raise_unless(holds, *fault))).join(", ")
+}
+
+/// Adds [`check_engines`] to a list. MySQL must not run it in the statement that turns autocommit off, because later
+/// statements would then commit by themselves.
+pub fn add_check_of_engines(list: &mut Vec<String>, instance: Instance) {
+    match list.iter_mut().find(|sql| instance.is_mariadb && sql.starts_with("SET ")) {
+        Some(assignments) => *assignments += &format!(", {}", check_engines()),
+        None => list.push(format!("SET {}", check_engines())),
+    }
 }
 
 /// Assignments that fail, with its name, while the session's user can write to a table without transactions (P229). The

@@ -26,7 +26,7 @@ fn setup() -> String {
 pub struct World {
     pub postgres: PostgresServer,
     pub resource: v1::Resource,
-    pub server: ScriptedServer,
+    _server: ScriptedServer,
     pub handfast: Handfast,
     pub peer: Peer,
 }
@@ -46,7 +46,7 @@ impl World {
             passwords_verified: true,
         };
         let (server, handfast, peer) = connected().await;
-        World { postgres, resource, server, handfast, peer }
+        World { postgres, resource, _server: server, handfast, peer }
     }
 
     pub async fn marker() -> World {

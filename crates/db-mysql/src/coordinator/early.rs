@@ -31,8 +31,8 @@ pub fn within_sql(resource: &Resource, id: GlobalId, caller: WithinCaller) -> Wi
             assignments.push(script::guards(&time_left.as_millis().to_string(), instance));
             sql.script = script::within(instance);
         }
-        assignments.push(script::check_engines());
-        sql.opening.push(format!("SET {}", assignments.join(", ")));
+        sql.opening.extend((!assignments.is_empty()).then(|| format!("SET {}", assignments.join(", "))));
+        script::add_check_of_engines(&mut sql.opening, instance);
     }
     sql.script.abort = statements([script::ABORT]);
     sql.opening.push(insert_marker((&tables.outcome, &tables.resource), resource, &gtrid, "", None));

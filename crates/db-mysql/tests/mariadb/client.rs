@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use handfast_db::conformance::Client;
@@ -37,8 +38,11 @@ impl World {
     }
 
     async fn join_with(&self, lent: Option<Box<dyn Any + Send>>) -> Box<MysqlBranch> {
+        // Concurrent XA transactions need different ids.
+        static JOINS: AtomicU64 = AtomicU64::new(1_000);
         let (until, runtime) = (Instant::now() + Duration::from_secs(30), Handle::current());
-        let joining = Joining { id: id(0), resource: &self.resource, lent, until, runtime: &runtime };
+        let id = id(JOINS.fetch_add(1, Ordering::Relaxed));
+        let joining = Joining { id, resource: &self.resource, lent, until, runtime: &runtime };
         let branch = Arc::clone(&self.pool).join(joining).await.unwrap();
         (branch as Box<dyn Any>).downcast().unwrap()
     }
