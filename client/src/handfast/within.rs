@@ -12,14 +12,14 @@ use crate::transaction::Transaction;
 use crate::transaction::within::{SqlError, WithinError};
 use crate::worker::signals::HANDLING;
 
-const NOT_JOINED: &str = "the handler has not joined this database, so its rows would commit apart from its message; \
-                          use tx.join and tx.send";
+const NOT_JOINED: &str = "the handler has not joined this connection, so its rows would commit apart from its message; \
+                          use the one that tx.join returns, and tx.send";
 
 impl Handfast {
     /// Begins a transaction, and calls [`Transaction::within`]. After [`Transaction::prepare`] you may drop it: its
     /// messages are sent if the database's transaction commits.
     ///
-    /// It fails in a handler that has not joined `resource`, because those rows would repeat with the message. A long job
+    /// It fails in a handler that has not joined `database`, because those rows would repeat with the message. A long job
     /// that wants this calls [`Self::begin`] and [`Transaction::within`].
     pub async fn within<D: ?Sized, T, E: Into<SqlError>>(
         &self,
@@ -27,7 +27,7 @@ impl Handfast {
         database: &mut D,
         execute: impl for<'a> FnMut(&'a mut D, &'a str) -> BoxFuture<'a, Result<T, E>>,
     ) -> Result<Transaction, WithinError> {
-        if HANDLING.try_with(|signals| !signals.has_joined(resource)).unwrap_or(false) {
+        if HANDLING.try_with(|signals| !signals.has_connection(&*database)).unwrap_or(false) {
             return Err(WithinError::RollbackOnly(RollbackCause::OtherRole { text: NOT_JOINED }));
         }
         let mut transaction = self.begin().await?;

@@ -354,7 +354,6 @@ impl Transaction {
         joined: Result<Branch, EnlistError>,
     ) -> Result<(), EnlistError> {
         let branch = self.used(name, joined)?;
-        self.signals.iter().for_each(|signals| signals.note_joined(name));
         self.branches.insert(name.clone(), branch);
         Ok(())
     }

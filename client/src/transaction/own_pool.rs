@@ -59,7 +59,9 @@ impl Transaction {
         self.timed_out().map_or(Ok(()), |failure| Err(EnlistError::RollbackOnly(failure.cause)))?;
         match self.branches.get_mut(&name) {
             Some(Branch::Joined(branch)) if isolation.is_none() || isolation == branch.isolation => {
-                branch.open().connection().downcast_mut()
+                let connection = branch.open().connection();
+                self.signals.iter().for_each(|signals| signals.note_connection(&*connection));
+                connection.downcast_mut()
             }
             _ => None,
         }

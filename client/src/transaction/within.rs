@@ -62,6 +62,7 @@ impl Transaction {
         mut execute: impl for<'a> FnMut(&'a mut D, &'a str) -> BoxFuture<'a, Result<T, E>>,
     ) -> Result<(), WithinError> {
         let sql = self.opening_sql(resource, None).await?;
+        self.signals.iter().for_each(|signals| signals.note_connection(&*database));
         self.run_opening_sql(sql, database, &mut execute).await
     }
 
@@ -178,7 +179,7 @@ impl Transaction {
         self.own.enter("within")?;
         let enlisted = self.ask_within(&name, limit).await;
         self.own.leave();
-        self.signals.iter().for_each(|signals| signals.note_within(&name));
+        self.signals.iter().for_each(|signals| signals.note_within());
         let error = enlisted.as_ref().err().inspect(|error| self.own.fail(not_enlisted(&name, error)));
         self.within = Some(Within {
             resource: name,

@@ -1,10 +1,10 @@
 //! Tells a handler that its worker stops, and decides when it is cancelled.
 
+use std::ptr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use handfast_protocol::ResourceName;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -25,8 +25,8 @@ pub(crate) struct Signals {
     is_delayed: AtomicBool,
     /// Whether a commit has lost against concurrent work.
     is_conflict: AtomicBool,
-    /// The resources that the transaction has joined or follows.
-    joined: Mutex<Vec<ResourceName>>,
+    /// The addresses of the application's connections that the transaction has joined or follows.
+    connections: Mutex<Vec<usize>>,
 }
 
 tokio::task_local! {
@@ -37,33 +37,33 @@ tokio::task_local! {
 impl Signals {
     pub(super) fn new(progress: watch::Receiver<Progress>) -> Signals {
         let [follows_database, is_delayed, is_conflict] = Default::default();
-        Signals { progress, follows_database, is_delayed, is_conflict, joined: Mutex::default() }
+        Signals { progress, follows_database, is_delayed, is_conflict, connections: Mutex::default() }
     }
 
     pub fn is_stopping(&self) -> bool {
         self.progress.borrow().is_stopping
     }
 
-    pub fn note_joined(&self, resource: &ResourceName) {
-        self.joined().push(resource.clone());
+    pub fn note_connection<D: ?Sized>(&self, connection: &D) {
+        self.connections().push(ptr::from_ref(connection).addr());
     }
 
-    pub fn has_joined(&self, resource: &str) -> bool {
-        self.joined().iter().any(|joined| joined.as_str() == resource)
+    /// Whether the handler's transaction runs on this very connection.
+    pub fn has_connection<D: ?Sized>(&self, connection: &D) -> bool {
+        self.connections().contains(&ptr::from_ref(connection).addr())
     }
 
-    fn joined(&self) -> MutexGuard<'_, Vec<ResourceName>> {
-        self.joined.lock().unwrap_or_else(PoisonError::into_inner)
+    fn connections(&self) -> MutexGuard<'_, Vec<usize>> {
+        self.connections.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub fn note_within(&self, resource: &ResourceName) {
-        self.note_joined(resource);
+    pub fn note_within(&self) {
         self.follows_database.store(true, Ordering::Relaxed);
     }
 
-    /// Returns whether the last transaction has followed its database, and forgets its resources.
+    /// Returns whether the last transaction has followed its database, and forgets its connections.
     pub(super) fn take_within(&self) -> bool {
-        self.joined().clear();
+        self.connections().clear();
         self.follows_database.swap(false, Ordering::Relaxed)
     }
 

@@ -3,7 +3,8 @@
 use std::error::Error;
 use std::time::Duration;
 
-use handfast_client::{Handfast, Message, NewResource, QueueSettings, ResourceKind};
+use handfast_client::worker::{Handler, HandlerResult, Worker};
+use handfast_client::{Handfast, Message, NewResource, QueueSettings, Received, ResourceKind, Transaction};
 use handfast_temp_postgres::{Options, PostgresServer};
 use sqlx::{Executor, PgPool};
 
@@ -52,4 +53,23 @@ async fn messages_follow_the_transaction_of_sqlx() {
     for queue in ["orders", "shipments"] {
         assert!(handfast.receive(queue, Duration::ZERO).await.unwrap().is_none(), "{queue}");
     }
+}
+
+#[tokio::test]
+async fn a_handler_calls_the_clients_within_only_on_its_own_connection() {
+    async fn ship(tx: &mut Transaction, _: &Received, (handfast, pool): &(Handfast, PgPool)) -> HandlerResult {
+        let (own, mut other) = (tx.join("shop", pool).await?, pool.begin().await?);
+        let beside = handfast.within("shop", &mut *other, |db, sql| db.execute(sqlx::AssertSqlSafe(sql))).await;
+        assert!(beside.is_err_and(|error| error.to_string().contains("has not joined this connection")));
+        let mut inner = handfast.within("shop", own, |db, sql| db.execute(sqlx::AssertSqlSafe(sql))).await?;
+        inner.send("shipments", Message::text("lamp")).await?;
+        Ok(inner.prepare(own, |db, sql| db.execute(sqlx::AssertSqlSafe(sql))).await?)
+    }
+
+    let (server, postgres) = (Server::start(), PostgresServer::start(Options::default()).unwrap());
+    let (handfast, pool) = (open_shop(&server, &postgres).await, PgPool::connect(&postgres.url()).await.unwrap());
+    handfast.send("orders", Message::text("lamp")).await.unwrap();
+    let orders = Handler::from_fn_with_state("orders", (handfast.clone(), pool), ship);
+    assert_eq!(Worker::new(&handfast).handler(orders).run_until_empty().await.unwrap().committed, 1);
+    assert!(handfast.receive("shipments", Duration::from_secs(30)).await.unwrap().is_some());
 }
