@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -31,6 +32,7 @@ type call struct {
 	// ids are those of batch, which the handler may change.
 	ids      []string
 	deadline time.Time
+	enlisted atomic.Pointer[enlisted]
 	// stop ends when the worker begins to stop, and ctx when the call is cancelled.
 	stop, ctx context.Context
 	cancel    context.CancelCauseFunc

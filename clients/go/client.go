@@ -67,7 +67,7 @@ func onceHeader(id string) http.Header { return http.Header{idempotencyHeader: {
 
 // SendWithin sends the messages if and when your open transaction db commits. resource is the name under which its
 // database is registered. After an error, roll db back. Give ctx a deadline, or a silent server holds db for 30
-// seconds. It refuses the context of a handler that was not registered with this database.
+// seconds. With the context of a handler, db must be that handler's transaction.
 //
 // Each call takes one of the user's 500 open transactions until db ends, so pass many messages in one call.
 func (c *Client) SendWithin(ctx context.Context, resource string, db Execer, queue string, messages ...Message) error {
@@ -87,10 +87,11 @@ func (c *Client) sendWithin(
 	if len(messages) == 0 {
 		return nil
 	}
-	if running, _ := ctx.Value(callKey{}).(*call); running != nil && running.handler.resource != resource &&
-		running.done.Err() == nil {
-		return fmt.Errorf("the handler has no transaction of the database %s, so these rows would repeat with its "+
-			"message; register it with handfast.SQL or handfast.Within, and use its db", resource)
+	if running, _ := ctx.Value(callKey{}).(*call); running != nil && running.done.Err() == nil &&
+		(running.handler.resource != resource ||
+			running.enlisted.Load() != nil && running.isIn(handling) && running.enlisted.Load().isOther(ctx, db)) {
+		return fmt.Errorf("db is not the handler's transaction of the database %s, so these rows would repeat with "+
+			"its message; register it with handfast.SQL or handfast.Within, and use its db", resource)
 	}
 	tx, err := c.begin(ctx, defaultTimeout)
 	if err != nil {

@@ -6,7 +6,6 @@ import (
 	"database/sql"
 	"errors"
 	"net/url"
-	"sync/atomic"
 	"time"
 )
 
@@ -73,13 +72,12 @@ func Within[T any](resource string, adapter func(ctx context.Context, run func(T
 		return Database[T]{}
 	}
 	return Database[T]{resource, func(ctx context.Context, c *call, work func(T) error) error {
-		var current atomic.Pointer[enlisted]
 		// At the end of this context, database/sql returns the connection to its pool. That must follow the abort.
 		lent, release := context.WithCancel(context.WithoutCancel(ctx))
 		defer release()
 		defer context.AfterFunc(ctx, func() {
 			defer release()
-			if e := current.Load(); e != nil {
+			if e := c.enlisted.Load(); e != nil {
 				time.AfterFunc(abortTime, release)
 				e.abort()
 			}
@@ -89,7 +87,7 @@ func Within[T any](resource string, adapter func(ctx context.Context, run func(T
 			if err != nil {
 				return err
 			}
-			current.Store(e)
+			c.enlisted.Store(e)
 			return e.finish(ctx, e.run(ctx, func() error { return work(value) }))
 		}
 		var failure error

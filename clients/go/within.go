@@ -24,6 +24,7 @@ type enlisted struct {
 	restored sync.Once
 	// isReleased means that the connection is back in its pool with those settings.
 	isReleased bool
+	comparing  sync.Mutex
 }
 
 func (tx *Tx) enlist(ctx context.Context, resource string, db Execer, query url.Values) (*enlisted, error) {
@@ -78,6 +79,14 @@ func (e *enlisted) prepare(ctx context.Context) error {
 		}
 	}
 	return fmt.Errorf("%w: %w", errEnded, err)
+}
+
+// isOther reports whether db is another transaction, which alone can release its savepoint. Some dialects cannot tell.
+func (e *enlisted) isOther(ctx context.Context, db Execer) bool {
+	const set, release = "SAVEPOINT handfast_same", "RELEASE SAVEPOINT handfast_same"
+	e.comparing.Lock()
+	defer e.comparing.Unlock()
+	return execute(ctx, db, set) == nil && execute(ctx, e.db, release) != nil && execute(ctx, db, release) == nil
 }
 
 // finish precedes the adapter's commit or rollback. It adds to a failure what the rollback has shown.

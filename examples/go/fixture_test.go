@@ -23,9 +23,8 @@ import (
 // shop has new queues and a new table, at the test server and the database that the environment names.
 type shop struct {
 	*testing.T
-	hf  *handfast.Client
-	orm *gorm.DB
-	db  *sql.DB
+	hf *handfast.Client
+	db *sql.DB
 	// The settings of the next worker.
 	database handfast.Database[*sql.Tx]
 	options  handfast.Options
@@ -79,9 +78,8 @@ func openEmptyDatabase(t *testing.T) *gorm.DB {
 }
 
 func newShop(t *testing.T, orders ...string) shop {
-	s := shop{T: t, orm: openEmptyDatabase(t)}
+	s := shop{T: t, db: openEmptyDatabase(t).ConnPool.(*sql.DB)}
 	s.hf = handfasttest.Reset(t, "handfast.toml", map[string]string{"shop": os.Getenv("TEST_DATABASE_URL")})
-	s.db = s.orm.ConnPool.(*sql.DB)
 	s.database = handfast.SQL("shop", s.db, nil)
 	for _, order := range orders {
 		must(t, s.hf.Send(t.Context(), "orders", handfast.Text(order)))

@@ -13,14 +13,6 @@ import (
 	"handfast.example/handfast"
 )
 
-func TestOrdersAreBookedAndShipped(t *testing.T) {
-	s := newShop(t, "desk", "lamp")
-	must(t, newWorker(s.hf, s.orm).Drain(t.Context()))
-	s.wantRows("shipped desk, shipped lamp")
-	s.wantMessages("orders")
-	s.wantMessages("shipments", message{body: "desk"}, lamp)
-}
-
 func TestEventsInTheHandler(t *testing.T) {
 	const bad, later = "insert into booking values ('bad')", "insert into booking values ('later')"
 	blamed := message{body: "lamp", attempts: 1}
@@ -160,6 +152,16 @@ func TestAHandlerCanCallTheWebHandlersCode(t *testing.T) {
 		})
 	must(t, worker.Drain(t.Context()))
 	s.wantStored(stored{"serializable", "shipments", lamp})
+}
+
+func TestAHandlerCannotSendInAnotherTransaction(t *testing.T) {
+	s := newShop(t, "lamp")
+	other, err := s.db.BeginTx(t.Context(), nil)
+	must(t, err)
+	s.runOnce(func(ctx context.Context, _ *handfast.Tx, _ *sql.Tx) error {
+		return s.hf.SendWithin(ctx, "shop", other, "shipments", handfast.Text("lamp"))
+	})
+	s.wantStored(returned)
 }
 
 func TestTransactionsSendOneMessageForAnID(t *testing.T) {

@@ -101,7 +101,7 @@ export class Handfast extends Administration {
    * Runs `body` in a new transaction, which takes effect if the open transaction of the registered database `name`
    * commits. `execute` runs a statement in that one. Returns the result of `body`, and does not wait for the outcome.
    *
-   * In a handler or transaction that has received a message, it throws a `JoinError` unless that has joined `name`.
+   * In a handler or transaction that has received a message, `execute` must use the connection that has joined that.
    */
   within<T>(
     name: string,

@@ -1008,19 +1008,23 @@ test("a connection that is released through the callback of pg's pool is not han
   await assertStored([], 1);
 });
 
-test("a client's within is refused from a receive until the join, and not outside of that transaction", async (t) => {
-  const run = await openInTurns(t, databases.postgres);
-  const book = () => hf.within("postgres", run, () => run(INSERT));
-  const refused = () => assert.rejects(book, { name: "JoinError", message: /has not joined postgres/ });
+test("from a receive until the end, other transactions work only on the joined connection", async (t) => {
+  const run = await openInTurns(t, databases.mariadb);
+  const book = (on: Execute = run) => hf.transaction(() => hf.within("mariadb", on, () => on(INSERT)));
+  const step = () => hf.transaction((other) => other.join("postgres", pool));
   const [ended, later] = [new AbortController(), [] as Promise<unknown>[]];
   await run("begin");
   await hf.transaction(async (tx) => {
-    await book().then(() => tx.receive(queue)).then(refused);
-    later.push(once(ended.signal, "abort").then(book));
+    await book().then(() => tx.receive(queue)).then(step);
+    await assert.rejects(book(), { name: "JoinError", message: /has not joined mariadb/ });
+    const own = await tx.join("mariadb", mariadb);
+    await assert.rejects(book(), /another connection/).then(() => assert.rejects(step, /would repeat/));
+    await book((sql) => own.query(sql));
+    later.push(once(ended.signal, "abort").then(() => book()));
   });
   ended.abort();
   await Promise.all(later).then(() => run("commit"));
-  await assertStored([], 2);
+  await assertStored([], 3);
 });
 
 test("a worker's Knex transaction fails at its own end or a veto, is flushed, and leaves no guard", async (t) => {

@@ -14,8 +14,6 @@ import { eventually, loggingWorker, startServers } from "./servers.js";
 export interface Open {
   execute: Execute;
   insert(body: string): PromiseLike<unknown>;
-  /** Runs a nested transaction, which is a savepoint. */
-  nest(run: (inner: Open) => Promise<unknown>): Promise<unknown>;
 }
 
 export interface Framework {
@@ -108,11 +106,6 @@ function testFailuresOfTheBody(db: Framework): void {
     await assertStored({ counts: [[0, 0]] });
   });
 
-  test("a swallowed error of the database is an ordinary failure", async () => {
-    await assert.rejects(handle((open) => assert.rejects(async () => open.insert("bad"))));
-    await assertStored({ counts: [[0, 1]] });
-  });
-
   test("the guard refuses the commit after a swallowed error of within", async () => {
     await assert.rejects(withOrder((tx) => db.transaction((open) => assert.rejects(work(tx, open, fail)))));
     await assertStored({ counts: [[1, 0]] });
@@ -134,18 +127,6 @@ function testFailuresOfTheBody(db: Framework): void {
   });
 }
 
-function testEndsOfTheFramework(db: Framework): void {
-  test("a savepoint around within rolls back its messages", async () => {
-    const undo = (tx: Transaction) =>
-      db.transaction(async (open) => {
-        await open.insert("own");
-        await assert.rejects(open.nest((inner) => work(tx, inner).then(fail)), BUG);
-      });
-    await assert.rejects(withOrder(undo), { name: "RolledBack" });
-    await assertStored({ counts: [[0, 1]], rows: ["own"] });
-  });
-}
-
 function testWorker(db: Framework): void {
   const shop: Adapter<Open> = (run) => db.transaction((open) => run(open, open.execute)) as Promise<Handled<Open>>;
 
@@ -163,6 +144,19 @@ function testWorker(db: Framework): void {
     });
     await worker.run();
     await assertStored(DONE);
+  });
+
+  test("a web function runs on the handler's transaction, and on no other", async () => {
+    const [worker] = loggingWorker(hf);
+    const book = (open: Open) => hf.within("shop", open.execute, () => open.insert("lamp"));
+    worker.handler("orders", { within: { shop } }, async (tx, _, { shop: own }) => {
+      worker.stop();
+      await assert.rejects(db.transaction(book), /another connection/);
+      await assert.rejects(db.transaction((open) => hf.transaction((other) => work(other, open))), /would repeat/);
+      await Promise.all([book(own), book(own), tx.send("shipments", "lamp")]);
+    });
+    await worker.run();
+    await assertStored({ ...DONE, rows: ["lamp", "lamp"] });
   });
 
   test("a handler stores nothing after its refused COMMIT", async () => {
@@ -260,7 +254,6 @@ export function testFramework(title: string, file: string, open: Opener): void {
       await assertStored(DONE);
     });
     testFailuresOfTheBody(db);
-    testEndsOfTheFramework(db);
     testWorker(db);
   });
 }

@@ -8,6 +8,7 @@ import { HandfastError, JoinError, JoinMisuse, Refused, Unreadable } from "../er
 import { EnlistMarker, type Anchor, type Enlist, type Enlisted, type Resource } from "../generated/wire.js";
 import { TIMED_OUT } from "./blame.js";
 import { RemoteBranch } from "./remote.js";
+import { refuseIfApart } from "./unjoined.js";
 import type { Work } from "./work.js";
 import type { Described } from "./worker-part.js";
 
@@ -33,6 +34,7 @@ export class Joins {
   async join(name: string, source: object, options: JoinOptions): Promise<object> {
     const { work } = this;
     asText("name", name);
+    refuseIfApart(work);
     const isolation = optional("isolation", asOptions("join", options, ["isolation"]).isolation, asIsolation);
     return work.turns.run(async () => {
       const begun = await work.begin();

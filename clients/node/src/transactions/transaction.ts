@@ -16,7 +16,7 @@ import type { Execute } from "./execute.js";
 import { shortened } from "./location.js";
 import type { ReceiveOptions } from "./queue-calls.js";
 import { runWithin } from "./run-within.js";
-import { refuseIfUnjoined } from "./unjoined.js";
+import { refuseIfApart, refuseIfUnjoined } from "./unjoined.js";
 import { TIMEOUT, Work } from "./work.js";
 
 export interface TransactionOptions {
@@ -148,7 +148,8 @@ export class Transaction extends Queues {
    * - `body` ends in the database's open transaction before the client has closed. On SQLite, and on an ODBC resource
    *   that sees no open marker row, only Prisma shows that it is open.
    */
-  within<T>(name: string, execute: Execute, body: (tx: Transaction) => T | PromiseLike<T>): Promise<T> {
+  async within<T>(name: string, execute: Execute, body: (tx: Transaction) => T | PromiseLike<T>): Promise<T> {
+    refuseIfApart(this.#work);
     return runWithin(this.#work, name, execute, body, this, false);
   }
 
@@ -242,11 +243,12 @@ export function transactWithin<T>(
   return server.call(async () => {
     const work = workOf(server, options);
     asFunction("body", body);
-    refuseIfUnjoined(asText("name", name));
+    const check = refuseIfUnjoined(asText("name", name), execute);
+    const checked = check ? (tx: Transaction) => check().then(() => body(tx)) : body;
     const anchor = server.anchors.set(name, asFunction("execute", execute));
     let result: T;
     try {
-      result = await runWithin(work, name, execute, body, new Transaction(work), true, anchor);
+      result = await runWithin(work, name, execute, checked, new Transaction(work), true, anchor);
     } catch (error) {
       // The resource may have been registered anew, with other statements.
       server.refreshAnchors();

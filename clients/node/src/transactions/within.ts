@@ -1,5 +1,6 @@
 // The part of a transaction in a database transaction that the application's framework begins and ends. The server
 // supplies the SQL, which inserts the marker row before the work, and later reads what has become of that row.
+import { AsyncResource } from "node:async_hooks";
 import { setImmediate } from "node:timers/promises";
 import { ignore } from "../concurrency.js";
 import { afterEnd, closeSocket, observeDrivers, observers, observeStatements } from "../databases/drivers.js";
@@ -56,6 +57,8 @@ export class Within {
   readonly undoErrors: unknown[] = [];
   /** The failure after which the session was ended. The framework then reports only that its rollback has failed. */
   endedAfter: unknown;
+  /** The caller's async context, in which a SQL function may look for its transaction, as with Sequelize's CLS. */
+  readonly #context = new AsyncResource("handfast.within");
   #enlisted: Enlisted | undefined;
   #aborting: Promise<void> | undefined;
   /** The driver's connection on which the opening SQL has run, if that was seen. */
@@ -331,7 +334,8 @@ export class Within {
   async run(statements: string[]): Promise<void> {
     for (const sql of statements) {
       await setImmediate();
-      const isPrisma = await runStatement(this.execute, sql);
+      const [{ execute }, observer] = [this, observers.getStore() ?? ignore];
+      const isPrisma = await this.#context.runInAsyncScope(() => observers.run(observer, runStatement, execute, sql));
       this.isPrisma ||= isPrisma;
     }
   }

@@ -11,7 +11,7 @@ import { blame, blameFor, NO_BLAME, verdictOf } from "./blame.js";
 import { Ending, type Effect } from "./ending.js";
 import { Joins } from "./joins.js";
 import { QueueCalls } from "./queue-calls.js";
-import { enclosing } from "./unjoined.js";
+import { enclosing, running } from "./unjoined.js";
 import { RetryAfter } from "./verdicts.js";
 import type { Within } from "./within.js";
 import type { WorkerPart } from "./worker-part.js";
@@ -112,7 +112,7 @@ export class Work {
   async run<T>(action: () => T | Promise<T>): Promise<T> {
     let result: T;
     try {
-      result = await enclosing.run(this, action);
+      result = await enclosing.run([...running(), this], action);
     } catch (error) {
       await this.abandon(error);
       throw error;

@@ -3,6 +3,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { asFunction } from "../arguments.js";
 import { ignore, within } from "../concurrency.js";
 import { HandfastError, JoinError, textOf } from "../errors.js";
+import { causesOf } from "../transactions/blame.js";
 import type { Execute } from "../transactions/execute.js";
 import type { Work } from "../transactions/work.js";
 
@@ -44,7 +45,11 @@ export async function guarded(work: Work, db: unknown, handle: () => Promise<voi
     refusing.add(orm);
     refuseEnds(orm);
   }
-  await handlers.run({ orm, work }, handle);
+  await handlers.run({ orm, work }, handle).catch((error: unknown) => {
+    // Sequelize's rollback would remove the transaction from CLS, and the handler's late queries would use the pool.
+    Object.assign(orm.sequelize ? orm : {}, { _clearCls: ignore });
+    throw error;
+  });
   if (typeof orm.flush === "function") {
     await orm.flush();
   }
@@ -109,7 +114,8 @@ export async function runAdapter(
       throw new Error("it has returned without calling run");
     }
   } catch (cause) {
-    failure = new NotBegun(`the adapter of ${name} has failed: ${textOf(cause)}`, { cause, retryable: true });
+    const why = causesOf(cause).map(textOf).join(": ");
+    failure = new NotBegun(`the adapter of ${name} has failed: ${why}`, { cause, retryable: true });
     throw failure;
   }
   await ended;

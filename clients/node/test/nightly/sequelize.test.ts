@@ -1,14 +1,22 @@
+import { AsyncLocalStorage } from "node:async_hooks";
 import { DataTypes, Sequelize, type Transaction } from "sequelize";
 import type { RunHandler } from "../../src/index.js";
 import { testFramework, type Open } from "../events.js";
 
+const context = new AsyncLocalStorage<Map<string, unknown>>();
+Sequelize.useCLS({
+  run: (action: () => unknown) => context.run(new Map(), action),
+  bind: (action: () => unknown) => AsyncLocalStorage.bind(action),
+  get: (key: string) => context.getStore()?.get(key),
+  set: (key: string, value: unknown) => context.getStore()?.set(key, value),
+});
+
 testFramework("Sequelize", "nightly/sequelize.test.ts", (url) => {
   const sequelize = new Sequelize(url, { logging: false });
   const Booking = sequelize.define("booking", { body: DataTypes.TEXT }, { freezeTableName: true, timestamps: false });
-  const openOf = (transaction: Transaction): Open => ({
-    execute: (sql) => sequelize.query(sql, { transaction }),
-    insert: (body) => Booking.create({ body }, { transaction }),
-    nest: (run) => sequelize.transaction({ transaction }, (inner) => run(openOf(inner))),
+  const openOf = (transaction: Transaction): Open => Object.assign(transaction, {
+    execute: (sql: string) => sequelize.query(sql),
+    insert: (body: string) => Booking.create({ body }),
   });
   return {
     register(worker) {
@@ -21,7 +29,7 @@ testFramework("Sequelize", "nightly/sequelize.test.ts", (url) => {
       });
     },
     transaction: (run) => sequelize.transaction((transaction) => run(openOf(transaction))),
-    executeOnPool: (sql) => sequelize.query(sql),
+    executeOnPool: (sql) => sequelize.query(sql, { transaction: null }),
     close: () => sequelize.close(),
   };
 });
