@@ -97,36 +97,6 @@ def test_bad_messages_are_dead_lettered_and_the_others_committed(
     }
 
 
-def test_a_handler_may_call_the_clients_within_only_on_its_own_connection_or_after_its_end(
-    server: Handfast, hf: handfast.Handfast, databases: Databases
-) -> None:
-    shop, dead, worker = databases("postgres"), new_queue(hf), Worker(server.url)
-    orders = new_queue(hf, dead_letter=dead, max_abandoned=1)
-
-    @worker.handler(orders)
-    def book(tx: Transaction, order: Received) -> None:
-        if order.text == "ended":
-            tx.commit()
-        with contextlib.suppress(handfast.JoinError), shop.connect() as db:
-            own = tx.within(shop.name, db.execute) if order.text == "joined" else contextlib.nullcontext()
-            with own, hf.within(shop.name, db.execute):
-                db.execute(shop.insert, [order.text])
-
-    @worker.handler(imports := new_queue(hf, dead_letter=dead, max_abandoned=1), join={shop.name: shop.connect})
-    def load(tx: Transaction, order: Received, db: Any) -> None:
-        with contextlib.suppress(handfast.JoinError), shop.connect() as other:
-            used = other if order.text == "second" else db
-            with hf.within(shop.name, used.cursor().execute):
-                used.execute(shop.insert, [order.text])
-
-    hf.send_many(orders, ["beside", "ended", "joined"])
-    hf.send_many(imports, ["second", "own"])
-    worker.run(until_empty=True)
-    assert shop.bodies() == ["ended", "joined", "own"]
-    assert "has not joined" in errors(hf, dead)["beside"]
-    assert "another connection" in errors(hf, dead)["second"]
-
-
 def test_peewee_resumes_after_a_lost_connection_and_a_late_migration(
     server: Handfast, hf: handfast.Handfast, databases: Databases
 ) -> None:
@@ -146,33 +116,6 @@ def test_peewee_resumes_after_a_lost_connection_and_a_late_migration(
     hf.send(orders, "lamp")
     worker.run(until_empty=True)
     assert shop.bodies() == ["lamp"]
-
-
-def test_an_outage_is_waited_out_and_counts_against_no_message(
-    server: Handfast, hf: handfast.Handfast, databases: Databases, proxies: Proxies, caplog: pytest.LogCaptureFixture
-) -> None:
-    database, orders = databases("postgres"), new_queue(hf)
-    proxy, opened, seen = proxies(database.port), [], []
-
-    def connect() -> Any:
-        opened.append(True)
-        if len(opened) < 3:
-            raise psycopg.OperationalError("the database is starting up")
-        return database.connect(proxy.port)
-
-    worker = Worker(server.url)
-
-    @worker.handler(orders, join={database.name: connect})
-    def book(tx: Transaction, order: Received, db: psycopg.Connection[Any]) -> None:
-        seen.append((order.attempts, order.abandoned))
-        db.execute(database.insert, [order.text])
-
-    proxy.lose_request = b"into booking"
-    hf.send(orders, "order")
-    with running(worker):
-        eventually(lambda: database.bodies() == ["order"])
-    assert (seen, len(opened)) == ([(0, 0), (0, 0)], 4)
-    assert caplog.text.count("trying again in") == 3
 
 
 def test_a_report_that_is_lost_after_the_commit_repeats_and_reorders_no_message(

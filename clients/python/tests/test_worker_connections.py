@@ -8,6 +8,7 @@ import itertools
 import re
 import sqlite3
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import asyncpg
@@ -108,7 +109,7 @@ def test_no_row_follows_the_end_of_the_transaction(
             with contextlib.suppress(Exception):
                 await execute(db, sql)
 
-    orders, worker = filled(hf, ["order"], dead_letter=(dead := new_queue(hf))), Worker(server.url)
+    orders, worker = filled(hf, ["order"], dead_letter=(dead := new_queue(hf)), max_failures=1), Worker(server.url)
     connect = functools.partial(DRIVERS[driver], shop.url())
     options: dict[str, Any] = {mode: {shop.name: connect if mode == "join" else adapter}}
     worker.handler(orders, **options)(book)
@@ -122,6 +123,7 @@ def commit(_: Transaction, db: Any) -> None:
 
 
 def commit_in_block(_: Transaction, db: Any) -> None:
+    psycopg2.extensions.quote_ident("booking", db)  # It refuses a proxy.
     with db:
         db.cursor(cursor_factory=psycopg2.extras.RealDictCursor).execute(NEVER)
 
@@ -146,6 +148,17 @@ def roll_back(_: Transaction, db: Any) -> None:
     db.execute(NEVER)
 
 
+def option(mode: str, shop: Database, connect: Callable[[Database], Any] = Database.connect) -> dict[str, Any]:
+    def adapter(callback: Callable[..., Any]) -> None:
+        with contextlib.closing(connect(shop)) as db:
+            is_peewee = isinstance(db, peewee.Database)
+            with db.atomic() if is_peewee else contextlib.nullcontext():
+                callback(db, db.execute_sql if is_peewee else lambda sql: db.cursor().execute(sql))
+            db.commit()
+
+    return {mode: {shop.name: functools.partial(connect, shop) if mode == "join" else adapter}}
+
+
 def peewee_of(shop: Database) -> Any:
     if shop.kind == "sqlite":
         return peewee.SqliteDatabase(shop.address)
@@ -157,6 +170,7 @@ def peewee_of(shop: Database) -> Any:
     [
         ("join", "psycopg2", Database.connect, commit_in_block, True),
         ("within", "psycopg2", Database.connect, commit_in_block, True),
+        ("within", "psycopg2", Database.connect, commit, False),
         ("within", "postgres", lambda shop: pyodbc.connect(**shop.data_source()), commit_over_odbc, True),
         ("within", "mariadb", peewee_of, commit, True),
         ("within", "sqlite", peewee_of, commit, False),
@@ -180,24 +194,58 @@ def test_a_handler_that_ends_its_transaction_stores_nothing_and_is_told(
 ) -> None:
     shop, dead, worker = databases(kind), new_queue(hf), Worker(server.url)
 
-    def adapter(callback: Callable[..., Any]) -> None:
-        with contextlib.closing(connect(shop)) as db:
-            is_peewee = isinstance(db, peewee.Database)
-            with db.atomic() if is_peewee else contextlib.nullcontext():
-                callback(db, db.execute_sql if is_peewee else lambda sql: db.cursor().execute(sql))
-            db.commit()
-
     def book(tx: Transaction, order: Received, db: Any) -> None:
         for _ in range(3):
             with contextlib.suppress(Exception) if is_caught else contextlib.nullcontext():
                 deed(tx, db)
 
     orders = filled(hf, ["order"], dead_letter=dead, max_failures=1)
-    options: dict[str, Any] = {mode: {shop.name: functools.partial(connect, shop) if mode == "join" else adapter}}
-    worker.handler(orders, **options)(book)
+    worker.handler(orders, **option(mode, shop, connect))(book)
     drain(hf, worker, orders)
     assert shop.bodies() == []
     assert re.search("Handfast|adapter", errors(hf, dead)["order"])
+
+
+@pytest.mark.parametrize(("mode", "kind"), [("join", "psycopg2"), ("within", "mariadb"), ("within", "sqlite")])
+def test_a_second_transaction_in_a_handler_needs_within_on_its_connection(
+    server: Handfast, hf: handfast.Handfast, databases: Databases, kind: Kind, mode: str
+) -> None:
+    shop, dead, worker = databases(kind), new_queue(hf), Worker(server.url)
+    connect = functools.partial(sqlite3.connect, shop.address, timeout=0) if kind == "sqlite" else shop.connect
+
+    def serve(case: str, own: Any) -> None:
+        with contextlib.suppress(handfast.JoinError), contextlib.closing(connect()) as other:
+            db = own if "own" in case else other
+            with hf.transaction() if "join" in case else hf.within(shop.name, lambda s: db.cursor().execute(s)) as tx:
+                if "join" in case:
+                    tx.join(shop.name, db)
+                db.cursor().execute(shop.insert, [case])
+            other.commit()
+
+    def book(tx: Transaction, order: Received, db: Any) -> None:
+        if order.text == "ended":
+            tx.reject("no such article")
+        with ThreadPoolExecutor() as pool:
+            pool.submit(serve, order.text, db).result() if "pool" in order.text else serve(order.text, db)
+
+    allowed = ["own", "ended"] if mode == "join" else ["own"]
+    refused = ["other", "other in a pool", "join", "join own", "join in a pool"]
+    orders = filled(hf, [*allowed, *refused], dead_letter=dead, max_failures=1)
+    worker.handler(orders, **option(mode, shop))(book)
+    drain(hf, worker, orders)
+    assert sorted(shop.bodies()) == sorted(allowed)
+    assert [case for case, error in errors(hf, dead).items() if "would repeat" in error] == refused
+
+
+@pytest.mark.parametrize(("mode", "kind"), [("join", "mariadb"), ("within", "mysqlclient")])
+def test_an_error_behind_the_first_result_counts(
+    server: Handfast, hf: handfast.Handfast, databases: Databases, kind: Kind, mode: str
+) -> None:
+    shop, dead, worker = databases(kind), new_queue(hf), Worker(server.url)
+    orders, sql = filled(hf, ["bad"], dead_letter=dead, max_failures=1), "select 1; signal sqlstate '23000'"
+    worker.handler(orders, **option(mode, shop))(lambda _, __, db: db.cursor().execute(f"begin not atomic {sql}; end"))
+    drain(hf, worker, orders)
+    assert "1644" in errors(hf, dead)["bad"]
 
 
 @pytest.mark.parametrize("kind", ["mariadb", "mysqlclient"])

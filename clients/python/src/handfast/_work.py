@@ -4,7 +4,7 @@ import contextlib
 import functools
 import os
 import threading
-from collections.abc import Awaitable, Callable, Coroutine, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, NoReturn
 
@@ -20,11 +20,11 @@ from ._connection._session import Server, Session, Withdrawn, log
 from ._databases._branch import as_level
 from ._io import clean_up, run
 from ._names import as_queue
-from ._orms._orm import MarkedForRollback, Orm, following_orm, is_same
+from ._orms._orm import MarkedForRollback, Orm, UnreadResults, following_orm, is_same
 from ._protection import ENCRYPTION
 from ._sends import Outgoing, Sends
-from ._within._anchors import Anchor
-from ._within._following import Execute, Following
+from ._within._anchors import SQLITE, Anchor
+from ._within._following import Execute, Following, run_sql
 from ._within._within import Within
 from .errors import HandfastError, JoinError, NoMessage, NotCommitted, Outcome, RequestError, RolledBack
 from .keypairs import EncryptTo, Sign
@@ -36,6 +36,7 @@ if TYPE_CHECKING:
 
 # The most IDs in one request that discards sends.
 DISCARDS_MAX = 1_000
+SAVEPOINT = "SAVEPOINT handfast_same"  # Only the transaction that has set a savepoint can release it.
 
 HAS_COMMITTED = "the transaction has committed with its database; do not repeat the work"
 
@@ -46,31 +47,30 @@ Receive = wire.Receive | wire.ReceiveMany
 handled: ContextVar[tuple[HandlerWork, threading.Thread | None] | None] = ContextVar("handled", default=None)
 
 
-@contextlib.contextmanager
-def _refused_beside_handler(work: Work, name: str) -> Iterator[None]:
-    """Encloses the opening of `within`. Raises if it would commit apart from the running handler, and dooms that."""
+def _handler_beside(work: Work) -> HandlerWork | None:
+    """The open transaction of the running handler, unless `work` is that or a dependent, which commits nothing."""
     handler, _ = handled.get() or (None, None)
-    if handler is None or handler is work or handler.state.is_over:
-        yield
+    return None if not handler or handler is work or handler.state.is_over or work.joins.dependent else handler
+
+
+def _refuse_beside(handler: Work, problem: str, remedy: str) -> NoReturn:
+    error = JoinError._misuse(f"{problem}, so each delivery would repeat these rows and sends; {remedy}")
+    handler.state.fail("a second transaction", error)
+    raise error
+
+
+async def _check_connection(work: Work, handler: Work, name: str, execute: Execute) -> None:
+    """Refuses a `within` on another connection. If its function does not show which, the database is asked."""
+    io, branch, (_, thread) = work.state.server.io, handler.joins.branches.get(name), handled.get() or (None, None)
+    if is_same(work.connection, branch.driver.connection if branch else handler.connection):
         return
-
-    def refuse(problem: str, remedy: str) -> NoReturn:
-        error = JoinError._misuse(f"{problem}, so each delivery would repeat these rows and sends; {remedy}")
-        handler.state.fail("within", error)
-        raise error
-
-    remedy = "give within the execute method of the handler's connection, or of its cursor"
-    if name not in (handler.joins.within, *handler.joins.branches):
-        refuse(f"the handler has not joined {name}", f"give the handler the option within or join, and {remedy}")
-    own = branch.driver.connection if (branch := handler.joins.branches.get(name)) else handler.connection
-    try:
-        yield
-    except JoinError:
-        # At SQLite, another connection has waited for the handler's write lock in vain.
-        if work.connection is None or is_same(work.connection, own):
-            raise
-    if not is_same(work.connection, own):
-        refuse("within has another connection than the handler, or does not show which", remedy)
+    # The handler's connection may belong to its thread or event loop.
+    if thread in (None, threading.current_thread()) and work.state.owner.loop is handler.state.owner.loop:
+        with contextlib.suppress(Exception):
+            await (branch.execute([SAVEPOINT]) if branch else run_sql(io, handler.execute, [SAVEPOINT]))
+            await run_sql(io, execute, [f"RELEASE {SAVEPOINT}"])
+            return
+    _refuse_beside(handler, "within seems to have another connection", "give it the execute method of the handler's")
 
 
 class Work:
@@ -80,6 +80,7 @@ class Work:
     """
 
     _ending_kind = Ending
+    execute: Execute  # The function of `within`, once that has been entered.
 
     def __init__(
         self,
@@ -347,14 +348,28 @@ class Work:
         level = as_level(isolation)
         async with self.state.turn():
             await self.state.begin()
+            # An `Orm` comes from a block of Django, whose start has been checked.
+            if (handler := _handler_beside(self)) and not isinstance(connection, Orm):
+                _refuse_beside(handler, f"{name} would commit apart from the handler", "use its tx and connection")
             await self.joins.join(name, connection, level, self)
 
     async def enter_within(self, name: str, execute: Execute, anchor: Anchor | None = None) -> None:
         as_text("the name of the resource", name)
         if not callable(execute):
             raise TypeError("execute must be a function that runs one statement, such as cursor.execute")
-        with _refused_beside_handler(self, name), following_orm(execute, self):
-            await self.within.enter(name, execute, anchor)
+        self.execute, handler, failure = execute, _handler_beside(self), None
+        if handler and name not in (handler.joins.within, *handler.joins.branches):
+            _refuse_beside(handler, f"the handler has not joined {name}", "give it the option within or join")
+        try:
+            with following_orm(execute, self):
+                await self.within.enter(name, execute, anchor)
+        except JoinError as error:
+            failure = error  # At SQLite, another connection waits for the handler's write lock in vain.
+        if handler and (not failure or self.connection is not None or self.within.kind == SQLITE):
+            await _check_connection(self, handler, name, execute)
+        if failure:
+            raise failure
+        UnreadResults(self, self.connection)
 
     async def check_within(self, execute: Execute, error: Exception) -> None:
         """A worker's group extends this and `enter_within`."""

@@ -104,7 +104,8 @@ def atomic(
         raise TypeError(f"client must be a Handfast, not {type(client).__name__}")
     if not connection.in_atomic_block:
         with client.transaction(timeout) as tx:
-            tx.join(resource, connection)
+            with outside_handler():  # In a handler, `client` has asked for a transaction of its own.
+                tx.join(resource, connection)
             yield tx
         return
     outer = joined(connection)

@@ -10,7 +10,7 @@ from .._connection._service_keys import service_key
 from .._connection._session import Server, Session, Withdrawn
 from .._databases._branch import Branch, Joining
 from .._io import on_error
-from .._orms._orm import Orm, orm_of
+from .._orms._orm import Orm, UnreadResults, orm_of
 from ..errors import JoinError, Refused, RequestError
 from ._ending import ANSWERED_WITHIN, tell_rollback
 from ._state import TIMEOUT, State
@@ -26,6 +26,8 @@ class Joins:
     """A worker's last resource that has joined without a request, and that the commit request will enlist."""
     dependent = 0
     """The number by which the server knows this party of the transaction. The owner has 0."""
+    ends_session = False
+    """PostgreSQL ends the session at a commit that it refuses, so that no later statement is stored."""
 
     def __init__(self, state: State) -> None:
         self.branches: dict[str, Branch] = {}
@@ -53,6 +55,7 @@ class Joins:
                 self.is_database_open = False
             if orm and orm not in self._state.orms:
                 self._state.orms.append(orm)
+            UnreadResults(work, self.branches[name].driver.connection)
 
     async def _joining(self, name: str) -> Joining:
         resource, enlisted = await self.enlist(name, wire.Enlist.JOINED)
@@ -102,6 +105,7 @@ class Joins:
             remedy = "begin it with a larger timeout=, or raise the option TIMEOUT of Django's TASKS"
             raise JoinError(f"{name} cannot join, because {late}; {remedy}")
         ask = wire.Enlist(state.id, name, self.dependent, marker, anchor, marker != wire.Enlist.LAST, limit_ms)
+        ask.ends_session = self.ends_session and marker == wire.Enlist.WITHIN
         enlisted = await self._ask(ask, state.waits_end())
         return enlisted.resource or wire.Resource(name), enlisted
 

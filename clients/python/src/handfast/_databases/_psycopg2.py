@@ -13,8 +13,8 @@ from .._wire import Script
 from ..errors import EndedByProgram
 from ._driver import REFUSED, Driver
 
-# The value of `connection.closed` after `close()`. A lost connection has 2.
-CLOSED = 1
+# The value of `connection.closed` after `close()`, and after a loss.
+CLOSED, LOST = 1, 2
 
 # The methods of a cursor that can write.
 STATEMENTS = ("execute", "executemany", "callproc", "copy_from", "copy_expert")
@@ -72,6 +72,7 @@ class Psycopg2(Driver):
         _guarded.add(self.connection)
 
     def unguard(self) -> None:
+        self.was_refused |= self.connection in _guarded and self._has_failed_to_commit()
         _guarded.discard(self.connection)
         factories, self._factories = self._factories, None
         if factories and self.connection.cursor_factory is factories[1]:
@@ -79,6 +80,13 @@ class Psycopg2(Driver):
         # psycopg2 refuses inside a transaction, so `leave` comes back here.
         if self._modes and self.connection.status == extensions.STATUS_READY and not self.connection.closed:
             self.connection.readonly = self._modes[1]
+
+    def _has_failed_to_commit(self) -> bool:
+        """Tells a session that PostgreSQL's guard has ended from an outage, which leaves psycopg2 in a transaction."""
+        db = self.connection
+        if db.closed:
+            return db.closed == LOST and db.status == extensions.STATUS_READY and not db.autocommit
+        return _is_idle(db) and "commit before Handfast" in (db.info.error_message or "")
 
     async def leave(self, within: float) -> None:
         def leave() -> None:

@@ -359,14 +359,8 @@ class Enclosed(Django):
 class Within(Django):
     """The transaction is inside `within`, so Django commits. A call that cannot be undone stays, as with any ORM."""
 
-    async def join(self, joining: Joining) -> Branch:
-        raise NotImplementedError
-
     def _may_be_undone(self) -> bool:
         return bool(self._connection.savepoint_state != self._savepoints_before)
 
     async def flush(self) -> None:
         await self.discard_undone()
-
-    async def end(self, *, is_committed: bool) -> None:
-        pass

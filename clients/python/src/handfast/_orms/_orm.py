@@ -74,6 +74,29 @@ class Orm(ABC):
         """Lets go of the ORM without any I/O, because the transaction's event loop is gone."""
 
 
+class UnreadResults(Orm):
+    """At MySQL, a procedure's error can follow its first result. It must not pass for that of the commit."""
+
+    def __init__(self, work: Work, connection: Any) -> None:
+        self._work, self._db = work, connection
+        if is_of(connection, ["pymysql", "MySQLdb"], "Connection"):
+            work.state.orms.append(self)
+
+    def _read(self) -> None:
+        while getattr(getattr(self._db, "_result", None), "has_next", False):  # PyMySQL
+            self._db.next_result()
+        while hasattr(self._db, "store_result") and self._db.next_result() == 0:
+            self._db.store_result()
+
+    async def flush(self) -> None:
+        try:
+            if not any(each.is_given_away() for each in self._work.joins.branches.values()):
+                await self._work.state.server.io.call(self._read)
+        except Exception as error:
+            if is_answered(error):  # The commit reports a lost or busy connection.
+                raise
+
+
 def orm_of(connection: object, work: Work) -> Orm | None:
     """Each of these modules imports its ORM, which need not be installed."""
     if isinstance(connection, Orm):
@@ -104,7 +127,7 @@ def connection_of(owner: Any) -> Any:
 def is_same(*connections: object) -> bool:
     """Looks behind the wrappers of asyncpg's pool, aiosqlite and MySQL Connector."""
     first, second = (getattr(each, "_con", getattr(each, "_connection", each)) for each in connections)
-    return first == second
+    return first is not None and first == second
 
 
 @contextlib.contextmanager

@@ -10,7 +10,7 @@ from .._blocking import Transaction
 from .._databases._driver import Driver, find_driver
 from .._databases._facts import is_of
 from .._io import clean_up, run
-from .._orms._orm import ONLY_ADAPTER_COMMITS, Orm, connection_of
+from .._orms._orm import ONLY_ADAPTER_COMMITS, Orm, UnreadResults, connection_of
 from .._within._following import Execute
 from .._work import handled
 from ..errors import EndedByProgram, JoinError
@@ -19,7 +19,7 @@ from ._work import HandlerWork
 
 
 class WithoutCommit:
-    """Stands for a connection of psycopg2 or pyodbc, or a cursor of the latter, whose methods cannot be replaced."""
+    """Stands for a connection or a cursor of pyodbc, whose methods cannot be replaced."""
 
     _target: Any
 
@@ -28,7 +28,7 @@ class WithoutCommit:
 
     def __getattr__(self, name: str) -> Any:
         found = getattr(self._target, name)
-        if name in ("cursor", "execute") and is_of(self._target, ["pyodbc"]):
+        if name in ("cursor", "execute"):
             return MethodType(lambda _, *arguments: WithoutCommit(found(*arguments), self.commit), self._target)
         return found
 
@@ -78,8 +78,7 @@ class AdapterCall:
     def _callback(self, tx: Transaction | AsyncTransaction) -> Callable[[Any, Execute], Any]:
         async def call(db: object, execute: Execute) -> None:
             with self._guarded(getattr(execute, "__self__", db)):
-                is_in_c = is_of(db, ["psycopg2", "pyodbc"], "connection", "Connection", "Cursor")
-                await self._handle(WithoutCommit(db, self._refuse) if is_in_c else db)
+                await self._handle(WithoutCommit(db, self._refuse) if is_of(db, ["pyodbc"]) else db)
             # After `tx.reject()`, `within` raises only to make the ORM roll back.
             self._is_ended_by_handler = tx.outcome is not None
 
@@ -89,14 +88,14 @@ class AdapterCall:
                 run(watched_callback(db, execute))
 
             async def watched_callback(db: object, execute: Execute) -> None:
-                async with self._watched(execute):
+                async with self._watched(db, execute):
                     with tx.within(self._resource, execute):
                         await call(db, execute)
 
             return callback
 
         async def async_callback(db: object, execute: Execute) -> None:
-            async with self._watched(execute), tx.within(self._resource, execute):
+            async with self._watched(db, execute), tx.within(self._resource, execute):
                 await call(db, execute)
 
         return async_callback
@@ -128,6 +127,7 @@ class AdapterCall:
         # SQLAlchemy may return its connection to a pool at any time, so that gets no guard.
         work, connection = self._work, None if is_of(owner, ["sqlalchemy"]) else connection_of(owner)
         work.connection = connection if work.connection is None else work.connection
+        UnreadResults(work, connection)
         driver = work.adapter_driver = find_driver(work.state.server.io, work.within.kind, connection)
         guards: list[Orm | Driver] = [*work.state.orms, *([driver] if driver else [])]
         try:
@@ -148,8 +148,9 @@ class AdapterCall:
             self._refuse()
 
     @contextlib.asynccontextmanager
-    async def _watched(self, execute: Execute) -> AsyncIterator[None]:
+    async def _watched(self, db: object, execute: Execute) -> AsyncIterator[None]:
         work, self._has_started = self._work, True
+        work.joins.ends_session = is_of(db, ["psycopg2"])  # Its `commit` cannot be replaced.
         try:
             yield
         except BaseException as error:

@@ -33,6 +33,7 @@ from ._group import GroupWork, Sizer
 from ._handler import Cancelled, Handler, Reject
 from ._hook import Hook, HookScope
 from ._joins import HandlerJoins
+from ._loop import follow_thread_pools
 from ._policy import RECEIVE, Action, Ended, next_action
 from ._reports import Reports
 from ._runs import Outliving, Runs
@@ -399,6 +400,7 @@ class Consumer(ABC):
 
     async def _call(self, work: HandlerWork, tx: Transaction | AsyncTransaction, *databases: object) -> None:
         _django.guard()
+        follow_thread_pools()
         token = handled.set((work, None if self.handler.is_async else threading.current_thread()))
         began = monotonic()
         try:

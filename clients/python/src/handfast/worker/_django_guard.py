@@ -7,13 +7,11 @@ import contextlib
 import functools
 import re
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from django import db
 from django.db.backends.utils import CursorWrapper
 
-from .._databases._facts import is_of
 from .._orms._django import takes_part
 from .._work import Work, handled
 from ..errors import JoinError
@@ -60,25 +58,8 @@ def _reading_own_rows(db_for_read: Callable[..., str]) -> Callable[..., str]:
     return routed
 
 
-def _passing_handler(submit: Callable[..., object]) -> Callable[..., object]:
-    """Makes a call in a thread pool a part of its handler, as that of `asyncio.to_thread` is."""
-
-    @functools.wraps(submit)
-    def passed(executor: object, function: Callable[..., object], /, *args: object, **kwargs: object) -> object:
-        def run() -> object:
-            with handled.set(handler):
-                return function(*args, **kwargs)
-
-        # A call for another interpreter is pickled.
-        handler = None if is_of(executor, ["concurrent"], "InterpreterPoolExecutor") else handled.get()
-        return submit(executor, run) if handler else submit(executor, function, *args, **kwargs)
-
-    return passed
-
-
 @functools.cache
 def install() -> None:
     CursorWrapper.execute = _refusing_writes(CursorWrapper.execute)
     CursorWrapper.executemany = _refusing_writes(CursorWrapper.executemany)
-    ThreadPoolExecutor.submit = _passing_handler(ThreadPoolExecutor.submit)  # type: ignore[method-assign,assignment]
     db.router.db_for_read = _reading_own_rows(db.router.db_for_read)

@@ -1,15 +1,17 @@
-"""The event loop of `Worker.run` and `TestServer.drain`."""
+"""The event loop of `Worker.run` and `TestServer.drain`, and the thread pools of handlers."""
 
 import asyncio
 import contextlib
+import functools
 import sys
 from collections.abc import Awaitable, Callable, Coroutine
 from concurrent.futures import Future, ThreadPoolExecutor
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
+from .._databases._facts import is_of
 from .._work import handled
 from ._runs import OUTLIVING_MAX
-from ._supervisor import Stuck
+lazy from ._supervisor import Stuck
 
 T = TypeVar("T")
 
@@ -26,6 +28,23 @@ class TrackingExecutor(ThreadPoolExecutor):
             handling[0].offloaded.add(future)
             future.add_done_callback(handling[0].offloaded.discard)
         return future
+
+
+@functools.cache
+def follow_thread_pools() -> None:
+    """Makes a call in a thread pool a part of its handler, as that of `asyncio.to_thread` is."""
+
+    @functools.wraps(submit := cast(Any, ThreadPoolExecutor.submit))
+    def passed(executor: Any, function: Callable[..., object], /, *args: object, **kwargs: object) -> object:
+        def run() -> object:
+            with handled.set(handler):
+                return function(*args, **kwargs)
+
+        # A call for another interpreter is pickled.
+        handler = None if is_of(executor, ["concurrent"], "InterpreterPoolExecutor") else handled.get()
+        return submit(executor, run) if handler else submit(executor, function, *args, **kwargs)
+
+    ThreadPoolExecutor.submit = passed  # type: ignore[method-assign,assignment]
 
 
 def run_handlers(main: Coroutine[Any, Any, None]) -> None:
