@@ -14,6 +14,8 @@ import { eventually, loggingWorker, startServers } from "./servers.js";
 export interface Open {
   execute: Execute;
   insert(body: string): PromiseLike<unknown>;
+  /** Runs a nested transaction, which is a savepoint. */
+  nest(run: (inner: Open) => Promise<unknown>): Promise<unknown>;
 }
 
 export interface Framework {
@@ -106,6 +108,11 @@ function testFailuresOfTheBody(db: Framework): void {
     await assertStored({ counts: [[0, 0]] });
   });
 
+  test("a swallowed error of the database is an ordinary failure", async () => {
+    await assert.rejects(handle((open) => assert.rejects(async () => open.insert("bad"))));
+    await assertStored({ counts: [[0, 1]] });
+  });
+
   test("the guard refuses the commit after a swallowed error of within", async () => {
     await assert.rejects(withOrder((tx) => db.transaction((open) => assert.rejects(work(tx, open, fail)))));
     await assertStored({ counts: [[1, 0]] });
@@ -124,6 +131,18 @@ function testFailuresOfTheBody(db: Framework): void {
     const onPool = withOrder((tx) => db.transaction((open) => work(tx, open, fail, db.executeOnPool)));
     await assert.rejects(onPool, { name: "JoinError", message: /in an open transaction/ });
     await assertStored({ counts: [[0, 0]] });
+  });
+}
+
+function testEndsOfTheFramework(db: Framework): void {
+  test("a savepoint around within rolls back its messages", async () => {
+    const undo = (tx: Transaction) =>
+      db.transaction(async (open) => {
+        await open.insert("own");
+        await assert.rejects(open.nest((inner) => work(tx, inner).then(fail)), BUG);
+      });
+    await assert.rejects(withOrder(undo), { name: "RolledBack" });
+    await assertStored({ counts: [[0, 1]], rows: ["own"] });
   });
 }
 
@@ -254,6 +273,7 @@ export function testFramework(title: string, file: string, open: Opener): void {
       await assertStored(DONE);
     });
     testFailuresOfTheBody(db);
+    testEndsOfTheFramework(db);
     testWorker(db);
   });
 }

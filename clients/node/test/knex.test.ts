@@ -5,6 +5,7 @@ import { testFramework, type Open } from "./events.js";
 const openOf = (t: Knex.Transaction): Open => ({
   execute: (sql) => t.raw(sql),
   insert: (body) => t("booking").insert({ body }),
+  nest: (run) => t.transaction((inner) => run(openOf(inner))),
 });
 
 testFramework("Knex", "knex.test.ts", (url) => {

@@ -118,6 +118,33 @@ def test_peewee_resumes_after_a_lost_connection_and_a_late_migration(
     assert shop.bodies() == ["lamp"]
 
 
+def test_an_outage_is_waited_out_and_counts_against_no_message(
+    server: Handfast, hf: handfast.Handfast, databases: Databases, proxies: Proxies, caplog: pytest.LogCaptureFixture
+) -> None:
+    database, orders = databases("postgres"), new_queue(hf)
+    proxy, opened, seen = proxies(database.port), [], []
+
+    def connect() -> Any:
+        opened.append(True)
+        if len(opened) < 3:
+            raise psycopg.OperationalError("the database is starting up")
+        return database.connect(proxy.port)
+
+    worker = Worker(server.url)
+
+    @worker.handler(orders, join={database.name: connect})
+    def book(tx: Transaction, order: Received, db: psycopg.Connection[Any]) -> None:
+        seen.append((order.attempts, order.abandoned))
+        db.execute(database.insert, [order.text])
+
+    proxy.lose_request = b"into booking"
+    hf.send(orders, "order")
+    with running(worker):
+        eventually(lambda: database.bodies() == ["order"])
+    assert (seen, len(opened)) == ([(0, 0), (0, 0)], 4)
+    assert caplog.text.count("trying again in") == 3
+
+
 def test_a_report_that_is_lost_after_the_commit_repeats_and_reorders_no_message(
     server: Handfast, hf: handfast.Handfast, databases: Databases, proxies: Proxies
 ) -> None:

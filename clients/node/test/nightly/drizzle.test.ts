@@ -8,6 +8,7 @@ const booking = pgTable("booking", { body: text() });
 const openOf = (t: Pick<NodePgDatabase, "execute" | "insert" | "transaction">): Open => ({
   execute: (sql) => t.execute(sql),
   insert: (body) => t.insert(booking).values({ body }),
+  nest: (run) => t.transaction((inner) => run(openOf(inner))),
 });
 
 testFramework("Drizzle", "nightly/drizzle.test.ts", (url) => {

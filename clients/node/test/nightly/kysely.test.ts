@@ -11,6 +11,13 @@ const openOf = (t: Kysely<Tables>): Open => ({
   execute: (text) => sql.raw(text).execute(t),
   insert: (body) => t.insertInto("booking").values({ body }).execute(),
   // The callback of Kysely's `transaction` has no nested ones.
+  async nest(run) {
+    await sql`SAVEPOINT nested`.execute(t);
+    await run(openOf(t)).catch(async (error: unknown) => {
+      await sql`ROLLBACK TO SAVEPOINT nested`.execute(t);
+      throw error;
+    });
+  },
 });
 
 testFramework("Kysely", "nightly/kysely.test.ts", (url) => {

@@ -11,6 +11,7 @@ class Booking extends Model {
 const openOf = (t: Knex.Transaction): Open => ({
   execute: (sql) => t.raw(sql),
   insert: (body) => Booking.query(t).insert({ body }),
+  nest: (run) => t.transaction((inner) => run(openOf(inner))),
 });
 
 testFramework("Objection.js", "nightly/objection.test.ts", (url) => {

@@ -5,6 +5,7 @@ import { testFramework, type Open } from "../events.js";
 const openOf = (t: postgres.TransactionSql): Open => ({
   execute: (text) => t.unsafe(text),
   insert: (body) => t`insert into booking (body) values (${body})`,
+  nest: (run) => t.savepoint((inner) => run(openOf(inner))),
 });
 
 testFramework("postgres.js", "nightly/postgres.test.ts", (url) => {

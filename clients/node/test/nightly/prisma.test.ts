@@ -6,6 +6,7 @@ import { testFramework, type Open } from "../events.js";
 const openOf = (t: Prisma.TransactionClient): Open => ({
   execute: (sql) => t.$executeRawUnsafe(sql),
   insert: (body) => t.booking.create({ data: { body } }),
+  nest: (run) => t.$transaction((inner) => run(openOf(inner))),
 });
 
 testFramework("Prisma", "nightly/prisma.test.ts", (url) => {

@@ -17,6 +17,7 @@ testFramework("Sequelize", "nightly/sequelize.test.ts", (url) => {
   const openOf = (transaction: Transaction): Open => Object.assign(transaction, {
     execute: (sql: string) => sequelize.query(sql),
     insert: (body: string) => Booking.create({ body }),
+    nest: (run: (inner: Open) => Promise<unknown>) => sequelize.transaction({ transaction }, (it) => run(openOf(it))),
   });
   return {
     register(worker) {

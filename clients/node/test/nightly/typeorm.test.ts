@@ -15,6 +15,7 @@ const Booking = new EntitySchema<{ id: number; body: string }>({
 const openOf = (manager: EntityManager): Open => ({
   execute: (sql) => manager.query(sql),
   insert: (body) => manager.save(Booking, { body }),
+  nest: (run) => manager.transaction((inner) => run(openOf(inner))),
 });
 
 testFramework("TypeORM", "nightly/typeorm.test.ts", async (url) => {
