@@ -6,7 +6,7 @@ from private_servers import Handfast
 from stored import Database, Queue
 from work import Connection, Framework, Queues, on
 
-Conflict = Callable[[Handle], None]
+Outage = Callable[[Handle], None]
 
 
 def test_every_return_counts_as_a_delivery(hf: Handle, queue: Queue) -> None:
@@ -30,13 +30,13 @@ def test_a_message_from_before_a_restart_may_be_redelivered(driver: Driver, own_
 
 
 @pytest.fixture(params=["join", "within"])
-def conflict(request: pytest.FixtureRequest, driver: Driver, database: Database) -> Conflict:
-    """Ends a transaction with a serialization failure, while the database is healthy."""
+def outage(request: pytest.FixtureRequest, driver: Driver, database: Database) -> Outage:
+    """Ends a transaction with a lock timeout, while the database is healthy."""
     database.run(
-        "create or replace function conflict() returns text language plpgsql "
-        "as $$ begin raise 'could not serialize' using errcode = '40001'; end $$"
+        "create or replace function outage() returns text language plpgsql "
+        "as $$ begin raise 'could not obtain lock' using errcode = '55P03'; end $$"
     )
-    sql = "insert into booking values (conflict())"
+    sql = "insert into booking values (outage())"
     joined, framework = Connection(driver, database), Framework(driver, database)
 
     def after_join(tx: Handle) -> None:
@@ -58,19 +58,19 @@ def conflict(request: pytest.FixtureRequest, driver: Driver, database: Database)
 
 
 @on("postgres")
-def test_an_outage_counts_nothing_while_every_message_fails(hf: Handle, queues: Queues, conflict: Conflict) -> None:
+def test_an_outage_counts_nothing_while_every_message_fails(hf: Handle, queues: Queues, outage: Outage) -> None:
     queue = queues(max_attempts=1, max_abandoned=1)
     queue.put("one", "two")
     for _ in range(8):
         tx = hf.begin()
         tx.receive(queue)
-        conflict(tx)
+        outage(tx)
     assert queue.counts() == [(0, 0), (0, 0)]
 
 
 @on("postgres")
 def test_a_message_that_alone_meets_an_outage_lets_the_others_pass_and_is_dead_lettered(
-    hf: Handle, queues: Queues, conflict: Conflict
+    hf: Handle, queues: Queues, outage: Outage
 ) -> None:
     dead = queues()
     queue = queues(max_abandoned=2, dead_letter=dead, order="key")
@@ -82,10 +82,10 @@ def test_a_message_that_alone_meets_an_outage_lets_the_others_pass_and_is_dead_l
             assert failures >= 3, "a message has passed before the third outage"
             tx.commit()
         else:
-            conflict(tx)
+            outage(tx)
             failures += 1
         if letters := hf.poll(dead):
             assert texts(letters) == ["unlucky"]
-            assert "could not serialize" in letters[0]["dead_letter"]["error"]
+            assert "could not obtain lock" in letters[0]["dead_letter"]["error"]
             return
     pytest.fail(f"the message is still there after {failures} outages")
