@@ -413,6 +413,8 @@ def test_an_atomic_task_does_not_overlap_its_retry_after_its_timeout(
     hf: handfast.Handfast, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("handfast.django_tasks._leases.WAITS_MAX", 10_000)
+    # The task's own worker would keep the retry from the other one.
+    monkeypatch.setattr("handfast.worker._runs.Runs.begin", lambda *_: True)
     with options(TIMEOUT=2), blocked_task(hf):
         eventually(lambda: not script or Lease.objects.filter(waits__gt=2))
         assert len(script) == 1
