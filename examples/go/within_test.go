@@ -36,6 +36,7 @@ func TestEventsInTheHandler(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := newShop(t, "lamp")
 			s.runOnce(event.last)
+			s.db.SetMaxIdleConns(0) // PostgreSQL ends the session of a refused commit.
 			s.wantStored(event.want)
 		})
 	}
