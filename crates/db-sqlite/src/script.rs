@@ -59,8 +59,13 @@ pub fn join(Join { resource, .. }: Join<'_>) -> Script {
         mark: vec![insert_marker((OUTCOME_TABLE, RESOURCE_TABLE), resource, &key, "", None)],
         find_mark: statements([&fail_if(&[(&lacks_mark, ScriptFault::RolledBack)]), FORGET_CREATION]),
         close: vec![format!("RELEASE {SAVEPOINT}"), fail_if(&[(IS_NOT_FLUSHED, ScriptFault::NotFlushed)])],
-        // COMMIT also succeeds in a transaction that other code has begun since the release (P6).
-        commit: statements([UNGUARD, "COMMIT", &fail_if(&[(&lacks_mark, ScriptFault::Ended)])]),
+        // COMMIT would also succeed in a transaction that other code has begun since the release (P6).
+        commit: statements([
+            &fail_if(&[(&lacks_mark, ScriptFault::Unmarked)]),
+            UNGUARD,
+            "COMMIT",
+            &fail_if(&[(&lacks_mark, ScriptFault::Ended)]),
+        ]),
         // ROLLBACK fails outside of a transaction, and BEGIN inside one.
         undo: statements(["ROLLBACK"]),
         roll_back: statements(["BEGIN", "ROLLBACK"]),

@@ -121,7 +121,7 @@ pub enum ScriptFault {
 
 impl ScriptFault {
     /// The faults that a script raises by itself, each with the word in its error.
-    const RAISED: [(ScriptFault, &str); 14] = [
+    const RAISED: [(ScriptFault, &str); 15] = [
         (ScriptFault::OtherDatabase, "handfast_other_database"),
         (ScriptFault::ChangedDatabase, "handfast_changed_database"),
         (ScriptFault::LateLock, "handfast_late_lock"),
@@ -135,6 +135,7 @@ impl ScriptFault {
         (ScriptFault::OwnCommit, "handfast_own_commit"),
         (ScriptFault::Ended, "handfast_ended"),
         (ScriptFault::RolledBack, "handfast_rolled_back"),
+        (ScriptFault::Unmarked, "handfast_unmarked"),
         (ScriptFault::RowsRemain, "handfast_rows_remain"),
     ];
 
