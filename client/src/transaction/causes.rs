@@ -96,10 +96,8 @@ fn of_own_driver(error: &(dyn Error + 'static)) -> Option<DatabaseError> {
         if is_of_value && error.to_string().starts_with("error serializing parameter") {
             return Some(without_code(Condition::BadValue));
         }
-        return error
-            .is_closed()
-            .then(|| without_code(Condition::Connection))
-            .or_else(|| of_own_driver(error.as_db_error()?));
+        let is_lost = error.is_closed() || error.source().is_some_and(<dyn Error>::is::<io::Error>);
+        return is_lost.then(|| without_code(Condition::Connection)).or_else(|| of_own_driver(error.as_db_error()?));
     } else if let Some(error) = error.downcast_ref::<tokio_postgres::error::DbError>() {
         return Some(of_postgres(error.code().code(), error.routine(), error.message().to_owned()));
     }
@@ -108,6 +106,10 @@ fn of_own_driver(error: &(dyn Error + 'static)) -> Option<DatabaseError> {
         return of_own_driver(cause);
     } else if let Some(mysql_async::Error::Server(error)) = error.downcast_ref() {
         return of_own_driver(error);
+    } else if let Some(mysql_async::Error::Io(error)) = error.downcast_ref() {
+        // The driver reports a packet that is too large in this way too.
+        let is_oversized = error.to_string().contains("max_allowed_packet");
+        return Some(without_code(if is_oversized { Condition::BadValue } else { Condition::Connection }));
     } else if let Some(error) = error.downcast_ref::<mysql_async::ServerError>() {
         return Some(numbered("mysql", &error.code, error.message.clone()));
     }
