@@ -170,7 +170,8 @@ mod tests {
         assert_eq!(["Microsoft SQL Server", "Oracle", "H2"].map(Dialect::name_for), ["sqlserver", "oracle", GENERIC]);
         for (name, text) in SHIPPED {
             assert!(Dialect::compact(text).is_ok(), "{name}");
-            assert_eq!(Dialect::parse(text).unwrap().notice.contains("has not been run"), name != GENERIC, "{name}");
+            let is_tested = [GENERIC, "mysql"].contains(&name);
+            assert_eq!(Dialect::parse(text).unwrap().notice.contains("has not been run"), !is_tested, "{name}");
         }
     }
 

@@ -35,7 +35,7 @@ async fn a_table_without_a_primary_key_is_refused_also_later() {
 #[tokio::test]
 async fn myisam_is_refused() {
     let source = DataSource::mariadb(&["--default-storage-engine=MyISAM"]);
-    let refused = refusal(&source, Some("extends = 'generic'")).await;
+    let refused = refusal(&source, Some("extends = 'generic'\ndurable = true")).await;
     assert_has(&refused, "step 1 of the qualification");
     assert_has(&refused, "a marker row that is open was found stored");
 }
