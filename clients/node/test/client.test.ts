@@ -270,9 +270,8 @@ test("other code between the last check and the commit loses no message", async 
     // The savepoint is checked before this runs, and the server's response is read afterwards.
     void setImmediate().then(() => sqlite.exec("rollback; begin"));
   };
-  await assert.rejects(withOrder(interfere), EndedByProgram);
-  await assertStored([], 0);
-  await hf.send(queue, "order");
+  await assert.rejects(withOrder(interfere), { name: "RolledBack" });
+  await assertStored([[0, 0]], 0);
   const connection = await mysql.createConnection(databases.mariadb);
   t.after(() => connection.end());
   const query = connection.query.bind(connection);
