@@ -90,8 +90,8 @@ async fn p231_a_replay_releases_what_a_topic_has_forwarded_and_an_unsent_orphan_
     server.run_all(&["send shipments@plant b2 --key b", "send shipments@plant c"]);
     lose_all(&server, &ledger, "select 1");
     server.run_line("remote resume plant").done();
-    assert_eq!(plant.run_line("receive shipments --wait 30s").ok().trim(), "c");
     await_held(&plant, &["shipments waiting not-replayable"; 2]);
+    assert_eq!(plant.run_line("receive shipments --wait 30s").ok().trim(), "c");
     server.arrived("shipments@plant", 0);
     assert_eq!(described(&orphans(&server)), ["shipments@plant forwarded not-replayable"]);
     server.run_line("resource orphans ledger --discard --all").done();
