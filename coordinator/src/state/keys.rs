@@ -1,21 +1,5 @@
 //! The storage keys of the coordinator's records. All are in [`Family::State`](handfast_store::Family), under their own
-//! prefix bytes.
-//!
-//! | byte | rest of the key       | value               | lifetime                                               |
-//! |------|-----------------------|---------------------|--------------------------------------------------------|
-//! | C0   |                       | identity            | permanent; rewritten by each leadership (P2)           |
-//! | C1   | resource name         | resource            | from AddResource to RemoveResource                     |
-//! | C2   | gtrid, 40 bytes       | transaction         | from Delegate or Decide to its end, or to Forget       |
-//! | C3   | gtrid, 40 bytes       | outcome             | from the end on, as long as outcomes are kept (P20)    |
-//! | C4   | ordinal, big-endian   | time, gtrid         | as long as its outcome; ordinals have no gaps          |
-//! | C5   |                       | horizon             | permanent; rewritten when outcomes expire (P20)        |
-//! | C6   | series                | commit history      | from a database's first transaction on (P111)          |
-//! | C7   | series, slot          | commit              | until the ring overwrites it, or its history is gone   |
-//! | C8   | epoch, big-endian     | start of its ids    | permanent; since feature level 14 (P115)               |
-//! | C9   | resource name         | dropped tables      | from TablesMissing to the end of the registration      |
-//! | CA   |                       | last restore        | permanent; since feature level 29 (P164)               |
-//! | CB   | database, incarnation | empty               | from a complete verdict to a drop or a later restore   |
-//! | CC   | series                | confirmed loss      | until a separate loss, or its history is gone          |
+//! prefix bytes. `docs/internals/formats.md` has the layout, value and lifetime of each.
 
 use bytes::Bytes;
 use handfast_protocol::{GlobalId, Incarnation, ResourceName};
