@@ -373,7 +373,7 @@ impl Transaction {
     ///
     /// # Panics
     ///
-    /// After [`Self::prepare`], which has carried the last messages.
+    /// After [`Self::within`], which has carried the last messages.
     pub fn send_with_commit(&mut self, queue: &str, message: Message) {
         self.push_last_send(queue, message, None);
     }
@@ -450,7 +450,7 @@ impl Transaction {
     ///
     /// Returns the blame actually reported, which is [`Blame::None`] if the database was at fault or is no longer the
     /// registered database. On error, the server may not have received the request, but the transaction still rolls
-    /// back. The exception is a transaction after [`Self::prepare`], which follows its database: the error then says that
+    /// back. The exception is a transaction after [`Self::within`], which follows its database: the error then says that
     /// it has committed, or that its outcome is not known.
     pub async fn rollback(self, blame: Blame) -> Result<Blame, RequestError> {
         let (ending, in_doubt) = self.end();

@@ -1,5 +1,6 @@
 //! A later send stays behind a committed one of its client or key (P210), with a real database.
 
+use handfast_client::worker::HandlerError;
 use handfast_client::{Handfast, Message, SendOptions, Transaction};
 use handfast_temp_postgres::{Options, PostgresServer};
 use tokio_postgres::Client;
@@ -16,20 +17,19 @@ async fn shop(coordinator: &Server) -> (PostgresServer, Client) {
     (postgres, database)
 }
 
-async fn begin_within(handfast: &Handfast, database: &mut Client) -> Transaction {
-    database.batch_execute("begin").await.unwrap();
-    handfast.within("shop", database, |db, sql| Box::pin(db.batch_execute(sql))).await.unwrap()
-}
-
-async fn prepare(tx: &mut Transaction, database: &mut Client) {
-    tx.prepare(database, |db, sql| Box::pin(db.batch_execute(sql))).await.unwrap();
-}
-
 /// Leaves the database's transaction open.
+async fn within<R>(
+    handfast: &Handfast,
+    database: &mut Client,
+    work: impl AsyncFnOnce(&mut Transaction) -> Result<R, HandlerError>,
+) {
+    database.batch_execute("begin").await.unwrap();
+    let work = async |tx: &mut Transaction, _: &mut Client| work(tx).await;
+    handfast.within("shop", database, |db, sql| Box::pin(db.batch_execute(sql)), work).await.unwrap();
+}
+
 async fn send_within(handfast: &Handfast, database: &mut Client, body: &str, options: SendOptions) {
-    let mut tx = begin_within(handfast, database).await;
-    tx.send_with("orders", Message::text(body), options).await.unwrap();
-    prepare(&mut tx, database).await;
+    within(handfast, database, async |tx| Ok(tx.send_with("orders", Message::text(body), options).await?)).await;
 }
 
 /// Waits until these are the messages that can be received.
@@ -101,9 +101,10 @@ async fn a_send_stays_behind_within_under_a_standalone_coordinator() {
     let (handfast, direct) = (Handfast::connect(&coordinator.url()).await, Handfast::connect(&server.url()).await);
     let (handfast, direct) = (handfast.unwrap(), direct.unwrap());
     for _ in 0..5 {
-        let mut tx = begin_within(&handfast, &mut database).await;
-        tx.queues("queues").await.unwrap().send("orders", Message::text("created")).await.unwrap();
-        prepare(&mut tx, &mut database).await;
+        within(&handfast, &mut database, async |tx| {
+            Ok(tx.queues("queues").await?.send("orders", Message::text("created")).await?)
+        })
+        .await;
         database.batch_execute("commit").await.unwrap();
         direct.send("orders", Message::text("paid")).await.unwrap();
     }

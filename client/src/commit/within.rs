@@ -14,7 +14,7 @@ use crate::error::{RefusalCode, Refused, RequestError};
 use crate::limits::{COMMIT_ANSWERED_WITHIN, OUTCOME_ASKED_FOR};
 use crate::session::{Answer, Ask, Session};
 
-const NOT_PREPARED: &str = "commit was requested without prepare; call prepare before the database's commit";
+const NOT_PREPARED: &str = "commit was requested although within has failed; roll back after its error";
 const SKIPPED_PREPARE: &str = "its work has ended without a valid prepare, and its rows may be stored";
 
 /// The state of a transaction after [`Transaction::within`](crate::Transaction::within).

@@ -5,7 +5,7 @@ use handfast_db::RollbackCause;
 use handfast_protocol::GlobalId;
 use handfast_wire::v1;
 
-use crate::error::{RefusalCode, RequestError};
+use crate::error::{HandlerError, RefusalCode, RequestError};
 use crate::handfast::Handfast;
 use crate::session::Ask;
 use crate::transaction::Transaction;
@@ -16,23 +16,22 @@ const NOT_JOINED: &str = "the handler has not joined this connection, so its row
                           use the one that tx.join returns, and tx.send";
 
 impl Handfast {
-    /// Begins a transaction, and calls [`Transaction::within`]. After [`Transaction::prepare`] you may drop it: its
-    /// messages are sent if the database's transaction commits.
+    /// Begins a transaction, and calls [`Transaction::within`]. Its messages are sent if the database's transaction
+    /// commits.
     ///
     /// It fails in a handler that has not joined `database`, because those rows would repeat with the message. A long job
     /// that wants this calls [`Self::begin`] and [`Transaction::within`].
-    pub async fn within<D: ?Sized, T, E: Into<SqlError>>(
+    pub async fn within<D: ?Sized, T, E: Into<SqlError>, R>(
         &self,
         resource: &str,
         database: &mut D,
         execute: impl for<'a> FnMut(&'a mut D, &'a str) -> BoxFuture<'a, Result<T, E>>,
-    ) -> Result<Transaction, WithinError> {
+        work: impl AsyncFnOnce(&mut Transaction, &mut D) -> Result<R, HandlerError>,
+    ) -> Result<R, WithinError> {
         if HANDLING.try_with(|signals| !signals.has_connection(&*database)).unwrap_or(false) {
             return Err(WithinError::RollbackOnly(RollbackCause::OtherRole { text: NOT_JOINED }));
         }
-        let mut transaction = self.begin().await?;
-        transaction.within(resource, database, execute).await?;
-        Ok(transaction)
+        self.begin().await?.within(resource, database, execute, work).await
     }
 
     /// Whether a database's commit has decided this transaction, which must have ended. Used by the HTTP API.

@@ -97,11 +97,7 @@ impl Transaction {
         name: &str,
         client: tokio_postgres::Client,
     ) -> Result<Lent<tokio_postgres::Client>, EnlistError> {
-        let name = resource_name(&self.own.session, name)?;
-        if self.branches.contains_key(&name) {
-            return Err(EnlistError::Joined { resource: name });
-        }
-        let (give, lent) = Lent::new();
+        let (name, (give, lent)) = (self.unjoined(name)?, Lent::new());
         self.join_database(&name, Some("postgres"), Some(Box::new(LentClient(client, give)))).await?;
         Ok(lent)
     }
@@ -114,11 +110,7 @@ impl Transaction {
         name: &str,
         connection: rusqlite::Connection,
     ) -> Result<Lent<rusqlite::Connection>, EnlistError> {
-        let name = resource_name(&self.own.session, name)?;
-        if self.branches.contains_key(&name) {
-            return Err(EnlistError::Joined { resource: name });
-        }
-        let (give, lent) = Lent::new();
+        let (name, (give, lent)) = (self.unjoined(name)?, Lent::new());
         self.join_database(&name, Some("sqlite"), Some(Box::new(LentConnection(connection, give)))).await?;
         self.database_begun(&name).await?;
         Ok(lent)
@@ -132,13 +124,15 @@ impl Transaction {
         name: &str,
         conn: mysql_async::Conn,
     ) -> Result<Lent<mysql_async::Conn>, EnlistError> {
-        let name = resource_name(&self.own.session, name)?;
-        if self.branches.contains_key(&name) {
-            return Err(EnlistError::Joined { resource: name });
-        }
-        let (give, lent) = Lent::new();
+        let (name, (give, lent)) = (self.unjoined(name)?, Lent::new());
         self.join_database(&name, Some("mysql"), Some(Box::new(LentConn(conn, give)))).await?;
         Ok(lent)
+    }
+
+    #[cfg(any(feature = "mysql", feature = "postgres", feature = "sqlite"))]
+    fn unjoined(&self, name: &str) -> Result<ResourceName, EnlistError> {
+        let resource = resource_name(&self.own.session, name)?;
+        if self.branches.contains_key(&resource) { Err(EnlistError::Joined { resource }) } else { Ok(resource) }
     }
 
     /// The branch at the database `name`, as the type that has the functions of this kind of database.

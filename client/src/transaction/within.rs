@@ -20,7 +20,7 @@ use crate::branch::enlist::{Enlisted, not_enlisted};
 use crate::commit::outcome::InDoubt;
 use crate::commit::request::{CommitRequest, last_sends};
 use crate::commit::within::Within;
-use crate::error::{RefusalCode, Refused, RequestError, Unreadable};
+use crate::error::{HandlerError, RefusalCode, Refused, RequestError, Unreadable};
 use crate::limits::COMMIT_ANSWERED_WITHIN;
 use crate::receive::millis;
 use crate::session::{Answer, Ask, expect_response};
@@ -33,8 +33,7 @@ const SECOND_WITHIN: &str = "within was called twice; begin a new transaction fo
 
 pub(crate) type SqlError = Box<dyn Error + Send + Sync>;
 
-/// An error from [`Transaction::within`] or [`Transaction::prepare`]. Roll the database's transaction back, and then
-/// Handfast's.
+/// An error from [`Transaction::within`]. Roll the database's transaction back, and then Handfast's.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum WithinError {
@@ -44,18 +43,32 @@ pub enum WithinError {
     Sql { resource: ResourceName, cause: SqlError },
     #[error("the transaction can only be rolled back: {0}")]
     RollbackOnly(RollbackCause),
+    #[error("{0}")]
+    Work(#[source] HandlerError),
 }
 
 impl Transaction {
-    /// Makes this transaction follow a database transaction that you have begun, with any driver or ORM. `execute` runs
-    /// one statement in `database`: `|db, sql| db.execute(AssertSqlSafe(sql))` for sqlx, and
-    /// `|db, sql| Box::pin(db.batch_execute(sql))` for tokio-postgres. If Handfast may begin that transaction,
-    /// [`Self::join`] is simpler.
+    /// Runs `work` in a database transaction that you have begun, with any driver or ORM. `execute` runs one statement in
+    /// `database`: `|db, sql| db.execute(AssertSqlSafe(sql))` for sqlx, and `|db, sql| Box::pin(db.batch_execute(sql))`
+    /// for tokio-postgres. If Handfast may begin that transaction, [`Self::join`] is simpler.
     ///
-    /// Call this before your first write, and [`Self::prepare`] before your commit. Afterwards [`Self::commit`] and
-    /// [`Self::rollback`] only ask the server what the database has done. If you commit there without `prepare`,
-    /// PostgreSQL refuses. At the other databases, or with [`Self::commit`], the received messages become dead letters.
-    pub async fn within<D: ?Sized, T, E: Into<SqlError>>(
+    /// Do all writes and queue work in `work`, and commit the database after it. That commit decides, so [`Self::commit`]
+    /// and [`Self::rollback`] then only ask the server what the database has done.
+    pub async fn within<D: ?Sized, T, E: Into<SqlError>, R>(
+        &mut self,
+        resource: &str,
+        database: &mut D,
+        mut execute: impl for<'a> FnMut(&'a mut D, &'a str) -> BoxFuture<'a, Result<T, E>>,
+        work: impl AsyncFnOnce(&mut Transaction, &mut D) -> Result<R, HandlerError>,
+    ) -> Result<R, WithinError> {
+        self.open_within(resource, database, &mut execute).await?;
+        let result = work(self, database).await.map_err(WithinError::Work)?;
+        self.prepare(database, execute).await.map(|()| result)
+    }
+
+    /// The part of [`Self::within`] that precedes the work. Used by the conformance driver.
+    #[doc(hidden)]
+    pub async fn open_within<D: ?Sized, T, E: Into<SqlError>>(
         &mut self,
         resource: &str,
         database: &mut D,
@@ -84,8 +97,8 @@ impl Transaction {
         result.map_err(|cause| self.sql_failed(Step::Open, cause))
     }
 
-    /// Ends the queue work after [`Self::within`]. From here on, the database's commit decides. It takes the same
-    /// `database` and `execute`.
+    /// The part of [`Self::within`] that follows the work. Used by the conformance driver.
+    #[doc(hidden)]
     pub async fn prepare<D: ?Sized, T, E: Into<SqlError>>(
         &mut self,
         database: &mut D,

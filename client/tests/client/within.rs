@@ -20,14 +20,11 @@ async fn a_prepare_that_is_dropped_or_times_out_rejects_nothing() {
     let handfast = Handfast::connect(&server.url()).await.unwrap();
     let mut peer = server.accept().await;
     for (id, is_answered, kind) in [(gtrid(1), false, Kind::Outage), (gtrid(2), true, Kind::Unknown)] {
-        let enlist = async {
-            peer.expect_begin(id).await;
+        let mut tx = tokio::join!(peer.expect_begin(id), handfast.begin()).1.unwrap();
+        let mut database = ();
+        let script = async {
             let (request, _) = peer.next().await;
             peer.answer(request, Answer::Enlisted(v1::Enlisted::default())).await;
-        };
-        let mut database = ();
-        let mut tx = tokio::join!(enlist, handfast.within("shop", &mut database, execute)).1.unwrap();
-        let script = async {
             let request = peer.expect_commit(id, &[]).await;
             if is_answered {
                 peer.answer(request, Answer::Go(v1::Go { sql: vec!["CLOSE".to_owned()], ..v1::Go::default() })).await;
@@ -36,7 +33,7 @@ async fn a_prepare_that_is_dropped_or_times_out_rejects_nothing() {
         };
         tokio::select! {
             () = script => {}
-            result = tx.prepare(&mut database, execute) => assert!(result.is_err()),
+            result = tx.within("shop", &mut database, execute, async |_, ()| Ok(())) => assert!(result.is_err()),
         }
         assert_eq!(tokio::join!(peer.expect_rollback(id), tx.rollback(Blame::None)).0.kind(), kind);
     }

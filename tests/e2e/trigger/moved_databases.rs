@@ -171,10 +171,8 @@ async fn p161_within_consumes_nothing_in_an_undeclared_database() {
         let mut transaction = client.begin().await.unwrap();
         transaction.receive("orders").await.unwrap();
         connection.query_drop(format!("use {name}; begin")).await.unwrap();
-        let mut result = transaction.within("ledger", &mut connection, |db, sql| db.query_drop(sql)).await;
-        if result.is_ok() {
-            result = transaction.prepare(&mut connection, |db, sql| db.query_drop(sql)).await;
-        }
+        let result =
+            transaction.within("ledger", &mut connection, |db, sql| db.query_drop(sql), async |_, _| Ok(())).await;
         connection.query_drop(if result.is_ok() { "commit" } else { "rollback" }).await.unwrap();
         let outcome = transaction.commit().await;
         until("the message is settled", || server.has_no_locked_message());

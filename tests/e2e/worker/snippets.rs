@@ -40,12 +40,17 @@ async fn transactions_and_workers_with_tokio_postgres() -> HandlerResult {
     let postgres = add_shop(&hf).await;
     let mut client = connect(&postgres.url()).await?;
     let mut db = client.transaction().await?;
-    let mut tx = hf.within("shop", &mut db, |db, sql| Box::pin(db.batch_execute(sql))).await?;
-    db.execute("insert into booking (body) values ('ordered')", &[]).await?;
-    tx.send("orders", Message::text("desk")).await?;
-    tx.prepare(&mut db, |db, sql| Box::pin(db.batch_execute(sql))).await?;
+    hf.within(
+        "shop",
+        &mut db,
+        |db, sql| Box::pin(db.batch_execute(sql)),
+        async |tx, db| {
+            db.execute("insert into booking (body) values ('ordered')", &[]).await?;
+            Ok(tx.send("orders", Message::text("desk")).await?)
+        },
+    )
+    .await?;
     db.commit().await?;
-    drop(tx);
 
     let mut tx = hf.begin().await?;
     let order = tx.receive("orders").await?;

@@ -1,10 +1,10 @@
 //! Runs sqlx against the table of events in the guide to frameworks, and judges by rows and messages.
 
-use std::error::Error;
 use std::time::Duration;
 
 use handfast_admin::prelude::*;
 use handfast_admin::{ConnectionFilter, TransactionFilter};
+use handfast_client::worker::HandlerError;
 use handfast_client::{CommitOutcome, Fate, Handfast, Message, PeekOptions, Transaction};
 use handfast_temp_postgres::{Options, PostgresServer};
 use sqlx::{Connection, Executor, PgConnection, PgPool};
@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 
 use self::Step::*;
 use crate::server::Server;
-use crate::within::open_shop;
+use crate::within::{open_shop, send_within};
 
 #[derive(Debug)]
 enum Step {
@@ -20,21 +20,21 @@ enum Step {
     Commit(&'static [Step]),
     /// Takes the steps in a transaction of sqlx, or in a savepoint if one is open, and rolls it back.
     Undo(&'static [Step]),
-    Within,
-    WithinOnPool,
-    WithinWithoutSql,
+    Within(&'static [Step]),
+    /// Like `Within`, but ignores the error.
+    TryWithin(&'static [Step]),
+    WithinOnPool(&'static [Step]),
+    WithinWithoutSql(&'static [Step]),
     /// Inserts a row and sends a shipment.
     Book,
-    Prepare,
+    Fail,
     SendOnClient,
     Sql(&'static str),
-    /// Ends Handfast's transaction, whose outcome must be unknown.
-    AskEarly,
     Disconnect,
     Restart,
 }
 
-const WORK: &[Step] = &[Within, Book, Prepare];
+const WORK: &[Step] = &[Within(&[Book])];
 const INSERT: Step = Sql("insert into booking values ('other')");
 const GUARD: Option<&str> = Some("commit before Handfast has prepared");
 const ABSENT: Option<&str> = Some("has no marker row");
@@ -46,28 +46,27 @@ const RETURNED: &str = "orders: lamp";
 
 /// The steps between the receive and Handfast's commit, a part of the error, and what is stored.
 const EVENTS: &[(&[Step], Option<&str>, &str)] = &[
-    (&[Commit(&[Within, Book, Disconnect, Prepare])], LOST, RETURNED),
-    (&[Commit(&[Within, Book, Prepare, Disconnect])], None, DONE),
-    (&[Undo(&[Within, Book, Prepare, Disconnect])], ROLLED_BACK, RETURNED),
-    (&[Commit(&[Within, Book, Restart, Prepare])], LOST, RETURNED),
-    (&[Commit(&[Within, Book, Prepare, Restart])], None, DONE),
-    (&[Undo(&[Within, Book, Prepare, Restart])], ROLLED_BACK, RETURNED),
-    (&[Commit(&[WithinOnPool, Book, Prepare])], GUARD, RETURNED),
-    (&[Commit(&[Within, Book, Sql("commit"), Prepare])], GUARD, RETURNED),
-    // A swallowed error of the work skips the prepare.
-    (&[Commit(&[Within, Book])], GUARD, RETURNED),
-    (&[Commit(&[Within, Book, Sql("rollback"), INSERT, Prepare])], ABSENT, "rows: other, dead-letter: lamp"),
-    (&[Commit(&[WithinWithoutSql, Book, Prepare])], ABSENT, "dead-letter: lamp"),
+    (&[Commit(&[Within(&[Book, Disconnect])])], LOST, RETURNED),
+    (&[Commit(&[Within(&[Book]), Disconnect])], None, DONE),
+    (&[Undo(&[Within(&[Book]), Disconnect])], ROLLED_BACK, RETURNED),
+    (&[Commit(&[Within(&[Book, Restart])])], LOST, RETURNED),
+    (&[Commit(&[Within(&[Book]), Restart])], None, DONE),
+    (&[Undo(&[Within(&[Book]), Restart])], ROLLED_BACK, RETURNED),
+    (&[Commit(&[WithinOnPool(&[Book])])], GUARD, RETURNED),
+    (&[Commit(&[Within(&[Book, Sql("commit")])])], GUARD, RETURNED),
+    (&[Commit(&[Within(&[Book, Fail])])], Some("sold out"), RETURNED),
+    (&[Commit(&[TryWithin(&[Book, Fail])])], GUARD, RETURNED),
+    (&[Commit(&[Within(&[Book, Sql("rollback"), INSERT])])], ABSENT, "rows: other, dead-letter: lamp"),
+    (&[Commit(&[WithinWithoutSql(&[Book])])], ABSENT, "dead-letter: lamp"),
     (&[Undo(&[SendOnClient]), Commit(&[SendOnClient])], None, "shipments: client"),
     (&[Undo(WORK), Commit(WORK)], Some("within was called twice"), RETURNED),
     (&[Commit(&[INSERT, Undo(WORK)])], ROLLED_BACK, "rows: other, orders: lamp"),
-    (&[Commit(&[Within, INSERT, Undo(&[Book, SendOnClient]), Prepare])], None, "rows: other, shipments: lamp"),
-    (&[Commit(&[Within, Book, Prepare, AskEarly])], None, DONE),
+    (&[Commit(&[Within(&[INSERT, Undo(&[Book, SendOnClient])])])], None, "rows: other, shipments: lamp"),
 ];
 
 const QUEUES: [&str; 3] = ["orders", "shipments", "dead-letter"];
 
-type Fallible<T = ()> = Result<T, Box<dyn Error>>;
+type Fallible<T = ()> = Result<T, HandlerError>;
 
 struct Shop {
     server: Server,
@@ -79,41 +78,40 @@ impl Shop {
     async fn handle(&mut self, steps: &[Step]) -> Fallible {
         let mut tx = self.handfast.begin().await.unwrap();
         tx.receive("orders").await.unwrap();
-        let (mut tx, mut db) = (Some(tx), self.pool.acquire().await.unwrap());
+        let mut db = self.pool.acquire().await.unwrap();
         self.take(steps, &mut tx, &mut db).await?;
-        if let Some(tx) = tx {
-            tx.commit().await.into_result()?;
-        }
-        Ok(())
+        Ok(tx.commit().await.into_result()?)
     }
 
-    async fn take(&mut self, steps: &[Step], open: &mut Option<Transaction>, db: &mut PgConnection) -> Fallible {
+    async fn take(&mut self, steps: &[Step], tx: &mut Transaction, db: &mut PgConnection) -> Fallible {
         for step in steps {
-            let tx = open.as_mut().unwrap();
             match step {
                 Commit(steps) | Undo(steps) => {
                     let mut db = db.begin().await?;
-                    Box::pin(self.take(steps, open, &mut db)).await?;
+                    Box::pin(self.take(steps, tx, &mut db)).await?;
                     if matches!(step, Commit(_)) { db.commit().await? } else { db.rollback().await? }
                 }
-                Within => tx.within("shop", &mut *db, |db, sql| db.execute(sqlx::AssertSqlSafe(sql))).await?,
-                WithinOnPool => {
-                    tx.within("shop", &mut self.pool, |pool, sql| pool.execute(sqlx::AssertSqlSafe(sql))).await?
+                Within(steps) => {
+                    let work = async |tx: &mut _, db: &mut _| Box::pin(self.take(steps, tx, db)).await;
+                    tx.within("shop", &mut *db, |db, sql| db.execute(sqlx::AssertSqlSafe(sql)), work).await?
                 }
-                WithinWithoutSql => tx.within("shop", db, |_, _| Box::pin(async { std::io::Result::Ok(()) })).await?,
+                TryWithin(steps) => _ = Box::pin(self.take(&[Within(steps)], tx, db)).await,
+                WithinOnPool(steps) => {
+                    let mut pool = self.pool.clone();
+                    let work = async |tx: &mut _, _: &mut _| Box::pin(self.take(steps, tx, db)).await;
+                    tx.within("shop", &mut pool, |pool, sql| pool.execute(sqlx::AssertSqlSafe(sql)), work).await?
+                }
+                WithinWithoutSql(steps) => {
+                    let work = async |tx: &mut _, db: &mut _| Box::pin(self.take(steps, tx, db)).await;
+                    tx.within("shop", db, |_, _| Box::pin(async { std::io::Result::Ok(()) }), work).await?
+                }
                 Book => {
                     sqlx::query("insert into booking (body) values ($1)").bind("lamp").execute(&mut *db).await?;
                     tx.send("shipments", Message::text("lamp")).await?;
                 }
-                Prepare => tx.prepare(&mut *db, |db, sql| db.execute(sqlx::AssertSqlSafe(sql))).await?,
-                SendOnClient => {
-                    let mut tx =
-                        self.handfast.within("shop", &mut *db, |db, sql| db.execute(sqlx::AssertSqlSafe(sql))).await?;
-                    tx.send("shipments", Message::text("client")).await?;
-                    tx.prepare(&mut *db, |db, sql| db.execute(sqlx::AssertSqlSafe(sql))).await?;
-                }
+                Fail => return Err("sold out".into()),
+                SendOnClient => send_within(&self.handfast, db, "client").await?,
                 Sql(sql) => _ = db.execute(*sql).await?,
-                AskEarly => assert!(matches!(open.take().unwrap().commit().await, CommitOutcome::Unknown(_))),
                 Disconnect => self.disconnect().await.unwrap(),
                 Restart => self.server.restart(),
             }
@@ -173,4 +171,13 @@ async fn each_event_has_the_result_of_the_guide() {
             None => result.unwrap(),
         }
     }
+
+    // The outcome is unknown while the database's transaction is open.
+    shop.handfast.send("orders", Message::text("lamp")).await.unwrap();
+    let (mut tx, mut db) = (shop.handfast.begin().await.unwrap(), shop.pool.begin().await.unwrap());
+    tx.receive("orders").await.unwrap();
+    shop.take(WORK, &mut tx, &mut db).await.unwrap();
+    assert!(matches!(tx.commit().await, CommitOutcome::Unknown(_)));
+    db.commit().await.unwrap();
+    assert_eq!(timeout(Duration::from_secs(30), shop.take_stored()).await.unwrap().unwrap(), DONE);
 }

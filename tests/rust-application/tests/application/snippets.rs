@@ -16,13 +16,18 @@ async fn transactions_and_workers() -> HandlerResult {
 
     // docs:begin send-within
     let mut db = pool.begin().await?;
-    let mut tx = hf.within("shop", &mut *db, |db, sql| db.execute(AssertSqlSafe(sql))).await?;
-    sqlx::query("insert into booking (body) values ('ordered')").execute(&mut *db).await?;
-    tx.send("orders", Message::text("desk")).await?;
-    tx.prepare(&mut *db, |db, sql| db.execute(AssertSqlSafe(sql))).await?;
+    hf.within(
+        "shop",
+        &mut *db,
+        |db, sql| db.execute(AssertSqlSafe(sql)),
+        async |tx, db| {
+            sqlx::query("insert into booking (body) values ('ordered')").execute(db).await?;
+            Ok(tx.send("orders", Message::text("desk")).await?)
+        },
+    )
+    .await?;
     db.commit().await?;
     // docs:end
-    drop(tx);
 
     // docs:begin transaction
     let mut tx = hf.begin().await?;

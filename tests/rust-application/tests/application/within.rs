@@ -1,12 +1,14 @@
-//! A transaction of sqlx with `within` and `prepare`, without a worker.
+//! A transaction of sqlx with `within`, without a worker.
 
 use std::error::Error;
 use std::time::Duration;
 
 use handfast_client::worker::{Handler, HandlerResult, Worker};
-use handfast_client::{Handfast, Message, NewResource, QueueSettings, Received, ResourceKind, Transaction};
+use handfast_client::{
+    Handfast, Message, NewResource, QueueSettings, Received, ResourceKind, Transaction, WithinError,
+};
 use handfast_temp_postgres::{Options, PostgresServer};
-use sqlx::{Executor, PgPool};
+use sqlx::{Executor, PgConnection, PgPool};
 
 use crate::server::Server;
 
@@ -14,13 +16,24 @@ async fn book(handfast: Handfast, pool: PgPool) -> Result<(), Box<dyn Error + Se
     let mut tx = handfast.begin().await?;
     let order: String = tx.receive("orders").await?.json()?;
     let mut db = pool.begin().await?;
-    tx.within("shop", &mut *db, |db, sql| db.execute(sqlx::AssertSqlSafe(sql))).await?;
-    sqlx::query("insert into booking (body) values ($1)").bind(&order).execute(&mut *db).await?;
-    tx.send("shipments", Message::text(&order)).await?;
-    tx.prepare(&mut *db, |db, sql| db.execute(sqlx::AssertSqlSafe(sql))).await?;
+    tx.within(
+        "shop",
+        &mut *db,
+        |db, sql| db.execute(sqlx::AssertSqlSafe(sql)),
+        async |tx, db| {
+            sqlx::query("insert into booking (body) values ($1)").bind(&order).execute(db).await?;
+            Ok(tx.send("shipments", Message::text(&order)).await?)
+        },
+    )
+    .await?;
     db.commit().await?;
     tx.commit().await.into_result()?;
     Ok(())
+}
+
+pub async fn send_within(handfast: &Handfast, db: &mut PgConnection, text: &str) -> Result<(), WithinError> {
+    let send = async |tx: &mut Transaction, _: &mut _| Ok(tx.send("shipments", Message::text(text)).await.map(drop)?);
+    handfast.within("shop", db, |db, sql| db.execute(sqlx::AssertSqlSafe(sql)), send).await
 }
 
 /// Registers the database, and creates the guide's queues.
@@ -59,11 +72,9 @@ async fn messages_follow_the_transaction_of_sqlx() {
 async fn a_handler_calls_the_clients_within_only_on_its_own_connection() {
     async fn ship(tx: &mut Transaction, _: &Received, (handfast, pool): &(Handfast, PgPool)) -> HandlerResult {
         let (own, mut other) = (tx.join("shop", pool).await?, pool.begin().await?);
-        let beside = handfast.within("shop", &mut *other, |db, sql| db.execute(sqlx::AssertSqlSafe(sql))).await;
+        let beside = send_within(handfast, &mut other, "beside").await;
         assert!(beside.is_err_and(|error| error.to_string().contains("has not joined this connection")));
-        let mut inner = handfast.within("shop", own, |db, sql| db.execute(sqlx::AssertSqlSafe(sql))).await?;
-        inner.send("shipments", Message::text("lamp")).await?;
-        Ok(inner.prepare(own, |db, sql| db.execute(sqlx::AssertSqlSafe(sql))).await?)
+        Ok(send_within(handfast, own, "lamp").await?)
     }
 
     let (server, postgres) = (Server::start(), PostgresServer::start(Options::default()).unwrap());

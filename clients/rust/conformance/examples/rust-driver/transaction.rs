@@ -62,12 +62,13 @@ impl Work {
     }
 
     pub async fn within(client: &Handfast, command: &Command, mut executor: Executor) -> Result<Work, Failure> {
-        let transaction = client.within(&command.resource, &mut executor, |it, sql| Box::pin(it.execute(sql))).await?;
+        let mut transaction = client.begin().await?;
+        transaction.open_within(&command.resource, &mut executor, |it, sql| Box::pin(it.execute(sql))).await?;
         Ok(Work { executor: Some(executor), ends_with_body: true, ..Work::joined(transaction) })
     }
 
     pub async fn enter(&mut self, command: &Command, mut executor: Executor) -> Answer {
-        self.begun().await?.within(&command.resource, &mut executor, |it, sql| Box::pin(it.execute(sql))).await?;
+        self.begun().await?.open_within(&command.resource, &mut executor, |it, sql| Box::pin(it.execute(sql))).await?;
         self.executor = Some(executor);
         Ok(json!({}))
     }
@@ -85,7 +86,6 @@ impl Work {
         Ok(json!({}))
     }
 
-    /// A Rust program that fails between `within` and `prepare` just does not prepare.
     async fn leave(&mut self, command: &Command, earlier: Option<Failure>) -> Answer {
         let mut executor = self.executor.take().ok_or_else(|| command.unsupported())?;
         let result = match command.text.as_str() {
