@@ -94,6 +94,7 @@ pub(crate) struct Ending {
     /// The last resource that joins with the request to commit.
     pub joining: Option<Arc<Resource>>,
     pub sends: LastSends,
+    pub send_rows: Vec<v1::SendRows>,
     pub failure: Option<BranchFailure>,
     /// The database already cancelled this work once. A second cancellation is blamed on the messages (P22).
     pub counts_cuts: bool,
@@ -188,8 +189,8 @@ impl Ending {
             let request = match self.request.take() {
                 Some(request) => request,
                 None => {
-                    let joining = self.joining.as_deref();
-                    CommitRequest::start(&self.session, self.id, prepared, messages, joining).await?
+                    let (joining, send_rows) = (self.joining.as_deref(), std::mem::take(&mut self.send_rows));
+                    CommitRequest::start(&self.session, self.id, (prepared, send_rows), messages, joining).await?
                 }
             };
             is_sending = request.is_sending;

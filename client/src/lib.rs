@@ -133,6 +133,7 @@ pub use topics::SubscriptionView;
 pub use transaction::Transaction;
 pub use transaction::delegated::Delegated;
 pub use transaction::within::WithinError;
+pub use transaction::within::scope::WithinScope;
 pub use xa::XaBranch;
 
 // Re-exports of the types in this crate's API, so that applications always get the matching versions.

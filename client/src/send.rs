@@ -183,6 +183,10 @@ impl Outgoing {
         Some(Sent { ids, repeated: false })
     }
 
+    pub(crate) fn set_send_row(&mut self, number: u32) {
+        self.wire.iter_mut().for_each(|message| message.send_row = number);
+    }
+
     pub fn with_per_queue(self, per_queue: usize) -> Outgoing {
         Outgoing { per_queue, ..self }
     }

@@ -8,11 +8,13 @@ mod group;
 pub(crate) mod home;
 mod join;
 mod own_pool;
+mod send_rows;
 mod shared;
 mod timers;
 pub(crate) mod within;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -72,6 +74,8 @@ pub struct Transaction {
     /// The last resource, if the coordinator has not been asked for it: it joins with the request to commit.
     joining: Option<Arc<Resource>>,
     last_sends: LastSends,
+    /// The numbers of the send rows at each database whose connection the application uses (P250).
+    send_rows: BTreeMap<ResourceName, Range<u32>>,
     /// The request to commit, if it went out ahead of the work at the last resource.
     commit_request: Option<CommitRequest>,
     /// The last resource may have committed together with its statements, so only its marker row can tell (P11).
@@ -183,6 +187,7 @@ impl Transaction {
             home: None,
             joining,
             last_sends,
+            send_rows: BTreeMap::new(),
             commit_request,
             may_have_committed: false,
             decision: None,
@@ -520,6 +525,7 @@ impl Transaction {
             branches,
             joining: self.joining.take(),
             sends,
+            send_rows: self.written_rows(),
             failure,
             counts_cuts: self.counts_cuts,
             counts_attempts: self.counts_attempts,

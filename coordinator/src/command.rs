@@ -1,5 +1,7 @@
 //! The log commands that change the coordinator's state, and the results of applying them.
 
+use std::ops::Range;
+
 use handfast_protocol::{GlobalId, Heuristic, Outcome, ResourceName, Timestamp};
 
 use crate::Resource;
@@ -17,9 +19,15 @@ pub enum Command {
     /// Refused while the resource has in-doubt transactions. -> [`Done::Recorded`]
     RemoveResource { name: ResourceName },
     /// Delegates the decision to the last resource's marker row (P11). `branches` lists the prepared branches, which
-    /// are notified later. `chain` is the first transaction of its chain, if that is another (C5). ->
-    /// [`Done::Recorded`], or [`Refused`] and the transaction is rolled back
-    Delegate { id: GlobalId, resource: ResourceName, branches: Vec<Branch>, chain: Option<GlobalId> },
+    /// are notified later. `chain` is the first transaction of its chain, if that is another (C5). `send_rows` are
+    /// those at the last resource (P251). -> [`Done::Recorded`], or [`Refused`] and the transaction is rolled back
+    Delegate {
+        id: GlobalId,
+        resource: ResourceName,
+        branches: Vec<Branch>,
+        chain: Option<GlobalId>,
+        send_rows: Range<u32>,
+    },
     /// Records the decision to commit. `branches` lists the prepared branches to notify; with none, the transaction is
     /// complete. -> [`Done::Decided`], or [`Refused`] and the transaction is rolled back
     Decide { id: GlobalId, branches: Vec<Branch> },

@@ -176,6 +176,9 @@ pub const BACKLOG_PARTS: u64 = 8;
 /// The maximum number of marker rows that one statement verifies, which keeps its SQL below 1 MB.
 pub const VERIFIED_AT_ONCE_MAX: u64 = 10 * VERIFIED_AT_ONCE;
 
+/// The keys of one read of send rows (P251), with those of their marker rows. Oracle takes 1,000 in a list.
+pub const ROWS_READ_AT_ONCE: u32 = 1_000;
+
 /// The pause before missing marker rows are looked for again. A restore creates a table before it fills it.
 pub const RECHECK_AFTER: Duration = Duration::from_secs(1);
 

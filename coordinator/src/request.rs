@@ -1,5 +1,6 @@
 //! The coordinator's requests, responses and refusals.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use handfast_protocol::marker::Anchor;
@@ -196,6 +197,8 @@ pub struct Votes {
     /// [`Request::Enlist`]. The commit is refused if the name now refers to another resource, because the work was done
     /// in a different database (P3).
     pub joining: Option<Resource>,
+    /// The numbers of the send rows that the client has written at each database (P250).
+    pub send_rows: Vec<(ResourceName, Range<u32>)>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,9 +1,11 @@
 //! The requests that a coordinator sends to a resource, and the resource's responses.
 
-use std::ops::RangeInclusive;
+use std::collections::BTreeSet;
+use std::ops::{Range, RangeInclusive};
 
 use uuid::Uuid;
 
+use crate::marker::send_row;
 use crate::{
     AbortCause, CoordinatorId, GlobalId, Heuristic, Incarnation, MarkerCheck, MarkersFound, Outcome, PrepareVote,
     ResourceName, Xid,
@@ -93,10 +95,34 @@ pub enum ResourceRequest {
     /// Commits prepared branches at a gRPC service in this order. The response is [`ResourceResponse::Committed`], and
     /// a failure is that of the first branch.
     CommitMany { commits: Vec<BranchCommit> },
+    /// Looks for the marker rows and send rows of transactions that have committed, or at a two-phase database have
+    /// prepared (P251). The response is [`ResourceResponse::Listed`], with the keys that were found.
+    ReadSendRows { rows: Vec<SendRows> },
+    /// Makes a queue manager leave the sends with these rows out of a prepared branch. The response is
+    /// [`ResourceResponse::Done`].
+    UndoSends { xid: Xid, rows: BTreeSet<u32> },
+}
+
+/// The send rows that a transaction has written at one database (P250).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SendRows {
+    pub id: GlobalId,
+    pub numbers: Range<u32>,
+}
+
+impl SendRows {
+    /// The keys of the marker rows and send rows of several transactions.
+    pub fn keys(all: &[SendRows]) -> Vec<GlobalId> {
+        let rows = |&SendRows { id, ref numbers }| numbers.clone().map(move |number| send_row(id, number)).chain([id]);
+        all.iter().flat_map(rows).collect()
+    }
 }
 
 /// The limit of [`ResourceRequest::CommitMany`], which then has about 100 kB.
 pub const COMMITS_AT_ONCE_MAX: usize = 1_000;
+
+/// The limit of [`ResourceRequest::UndoSends`].
+pub const UNDONE_AT_ONCE_MAX: usize = 10_000;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BranchCommit {

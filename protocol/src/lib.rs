@@ -60,7 +60,7 @@ pub use blame::{AbortCause, Blame, CountedBlame};
 pub use byte_count::{ByteCountError, exact_byte_count, parse_byte_count, show_byte_count};
 pub use call::{
     BranchCommit, COMMITS_AT_ONCE_MAX, CallFailed, CommitResult, Identity, LISTED_MARKERS_MAX, MarkerState,
-    ResourceRequest, ResourceResponse,
+    ResourceRequest, ResourceResponse, SendRows, UNDONE_AT_ONCE_MAX,
 };
 pub use caller::{Caller, ConnectionId, RequestId, UserId, UserName, UserNameError};
 pub use condition::condition_mistake;

@@ -216,6 +216,19 @@ pub mod marker {
     pub fn absence_row(id: crate::GlobalId) -> crate::GlobalId {
         crate::GlobalId { coordinator: crate::CoordinatorId(uuid::Uuid::from_u128(!id.coordinator.0.as_u128())), ..id }
     }
+
+    /// The highest number of a send row. A transaction has room for fewer sends.
+    pub const SEND_ROWS_MAX: u32 = 1_000_000;
+
+    /// The key of a send row (P250). It begins like no coordinator's id, and has the order of the transactions.
+    pub fn send_row(id: crate::GlobalId, number: u32) -> crate::GlobalId {
+        crate::GlobalId {
+            coordinator: crate::CoordinatorId(uuid::Uuid::from_u64_pair(1, id.incarnation.0)),
+            incarnation: crate::Incarnation(id.epoch),
+            epoch: id.sequence,
+            sequence: number.into(),
+        }
+    }
 }
 
 /// The name of a branch in PostgreSQL's `PREPARE TRANSACTION`, and at a participant. It is known before the branch is

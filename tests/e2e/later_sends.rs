@@ -1,7 +1,7 @@
 //! A later send stays behind a committed one of its client or key (P210), with a real database.
 
 use handfast_client::worker::HandlerError;
-use handfast_client::{Handfast, Message, SendOptions, Transaction};
+use handfast_client::{Handfast, Message, SendOptions, Transaction, WithinScope};
 use handfast_temp_postgres::{Options, PostgresServer};
 use tokio_postgres::Client;
 
@@ -24,7 +24,7 @@ async fn within<R>(
     work: impl AsyncFnOnce(&mut Transaction) -> Result<R, HandlerError>,
 ) {
     database.batch_execute("begin").await.unwrap();
-    let work = async |tx: &mut Transaction, _: &mut Client| work(tx).await;
+    let work = async |tx: &mut WithinScope<'_, Client>| work(tx).await;
     handfast.within("shop", database, |db, sql| Box::pin(db.batch_execute(sql)), work).await.unwrap();
 }
 

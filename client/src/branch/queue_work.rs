@@ -43,6 +43,18 @@ pub(crate) struct QueueWork {
     pub refused_send: Option<Box<SendError>>,
     /// Set while the calls of a worker's group run.
     pub group: Option<Box<SendBuffer>>,
+    /// The number of the send row that stands for the next sends, or 0 (P250).
+    pub send_row: u32,
+    pub row_use: RowUse,
+}
+
+/// Where the messages are that have the current send row.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RowUse {
+    None,
+    /// Only in the buffer of a group.
+    Buffered,
+    Sent,
 }
 
 impl QueueWork {
@@ -59,6 +71,8 @@ impl QueueWork {
             has_met_missing: false,
             refused_send: None,
             group: None,
+            send_row: 0,
+            row_use: RowUse::None,
         }
     }
 
@@ -146,12 +160,15 @@ impl QueueWork {
     }
 
     pub async fn try_send_all(&mut self, mut messages: Result<Outgoing, SendError>) -> Result<Sent, SendError> {
+        messages.iter_mut().for_each(|messages| messages.set_send_row(self.send_row));
         if self.failure().is_none()
             && let (Some(buffer), Ok(messages)) = (&mut self.group, &mut messages)
             && let Some(sent) = messages.move_to(buffer)
         {
+            self.row_use = if self.row_use == RowUse::None { RowUse::Buffered } else { self.row_use };
             return Ok(sent);
         }
+        self.row_use = RowUse::Sent;
         self.flush().await?;
         let result = self.request_send(messages).await;
         // The cause may be the group's other sends, so the handler must not act on it.
@@ -165,6 +182,7 @@ impl QueueWork {
     /// a refusal fails the transaction.
     async fn flush(&mut self) -> Result<(), SendError> {
         let buffered = self.group.as_mut().map(|buffer| buffer.take()).unwrap_or_default();
+        self.row_use = if self.row_use == RowUse::Buffered { RowUse::Sent } else { self.row_use };
         if !buffered.is_empty()
             && let Err(error) = Box::pin(self.request_send(Ok(Outgoing::of_checked(buffered)))).await
         {
@@ -225,8 +243,10 @@ impl QueueWork {
             message.properties.correlation_id = asked.unwrap_or_else(|| request.id.to_string().into());
         }
         // A reply never waits for capacity.
-        let reply = options.clone().when_full(WhenFull::Refuse).in_transaction(self, queue, vec![message]).await?;
+        let mut reply = options.clone().when_full(WhenFull::Refuse).in_transaction(self, queue, vec![message]).await?;
         options.without_id("a reply")?;
+        reply.set_send_row(self.send_row);
+        self.row_use = RowUse::Sent;
         self.flush().await?;
         self.enter("a reply").map_err(SendError::RollbackOnly)?;
         let result = replies::send(&self.session, self.transaction.clone(), request, reply).await;

@@ -24,12 +24,12 @@ pub(crate) fn filled(script: &v1::Script, id: GlobalId, left: Duration, isolatio
     let (gtrid, left) = (id.to_gtrid().to_string(), left.as_millis().to_string());
     let values = [("gtrid", gtrid.as_str()), ("ms", &left), ("level", level.unwrap_or_default())];
     let mut script = script.clone();
-    let v1::Script { begin, open, mark, close, commit, undo, roll_back, .. } = &mut script;
+    let v1::Script { begin, open, mark, send, close, commit, undo, roll_back, .. } = &mut script;
     // A library that has begun its transaction can no longer choose the level at MySQL.
     if begin.is_empty() {
         begin.extend(open.extract_if(.., |sql| sql.contains("{level}")).chain(["BEGIN".to_owned()]));
     }
-    for list in [begin, open, mark, close, commit, undo, roll_back] {
+    for list in [begin, open, mark, send, close, commit, undo, roll_back] {
         list.retain(|sql| level.is_some() || !sql.contains("{level}"));
         list.iter_mut().for_each(|sql| *sql = fill(sql, &values));
     }

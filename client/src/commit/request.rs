@@ -25,12 +25,12 @@ impl CommitRequest {
     pub async fn start(
         session: &Session,
         id: GlobalId,
-        prepared: Vec<String>,
+        (prepared, send_rows): (Vec<String>, Vec<v1::SendRows>),
         messages: Vec<v1::NewMessage>,
         joining: Option<&Resource>,
     ) -> Result<CommitRequest, RequestError> {
         let (is_sending, joining) = (!messages.is_empty(), joining.map(v1::Resource::from));
-        let ask = v1::Commit { gtrid: id.to_string(), prepared, messages, joining };
+        let ask = v1::Commit { gtrid: id.to_string(), prepared, messages, joining, send_rows };
         Ok(CommitRequest { answer: maybe_done(session.start_ask(Ask::Commit(ask), None).await?), is_sending })
     }
 

@@ -9,6 +9,7 @@ use crate::error::{HandlerError, RefusalCode, RequestError};
 use crate::handfast::Handfast;
 use crate::session::Ask;
 use crate::transaction::Transaction;
+use crate::transaction::within::scope::WithinScope;
 use crate::transaction::within::{SqlError, WithinError};
 use crate::worker::signals::HANDLING;
 
@@ -21,12 +22,12 @@ impl Handfast {
     ///
     /// It fails in a handler that has not joined `database`, because those rows would repeat with the message. A long job
     /// that wants this calls [`Self::begin`] and [`Transaction::within`].
-    pub async fn within<D: ?Sized, T, E: Into<SqlError>, R>(
+    pub async fn within<D: ?Sized, T: 'static, E: Into<SqlError> + 'static, R>(
         &self,
         resource: &str,
         database: &mut D,
-        execute: impl for<'a> FnMut(&'a mut D, &'a str) -> BoxFuture<'a, Result<T, E>>,
-        work: impl AsyncFnOnce(&mut Transaction, &mut D) -> Result<R, HandlerError>,
+        execute: impl for<'a> FnMut(&'a mut D, &'a str) -> BoxFuture<'a, Result<T, E>> + Send,
+        work: impl AsyncFnOnce(&mut WithinScope<'_, D>) -> Result<R, HandlerError>,
     ) -> Result<R, WithinError> {
         if HANDLING.try_with(|signals| !signals.has_connection(&*database)).unwrap_or(false) {
             return Err(WithinError::RollbackOnly(RollbackCause::OtherRole { text: NOT_JOINED }));

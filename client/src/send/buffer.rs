@@ -33,6 +33,10 @@ impl SendBuffer {
         Some(ids)
     }
 
+    pub fn remove_send_row(&mut self, number: u32) {
+        self.messages.iter_mut().rev().take_while(|it| it.send_row == number).for_each(|it| it.send_row = 0);
+    }
+
     pub fn take(&mut self) -> Vec<v1::NewMessage> {
         self.bytes = 0;
         std::mem::take(&mut self.messages)

@@ -70,7 +70,14 @@ impl Transaction {
     pub(super) async fn request_commit(&mut self) -> Result<(), RollbackCause> {
         let (sends, session) = (self.take_last_sends(), &self.own.session);
         let messages = last_sends(session, self.id, sends).await?;
-        let started = CommitRequest::start(session, self.id, Vec::new(), messages, self.joining.as_deref()).await;
+        let started = CommitRequest::start(
+            session,
+            self.id,
+            (Vec::new(), self.written_rows()),
+            messages,
+            self.joining.as_deref(),
+        )
+        .await;
         self.commit_request = Some(started.map_err(SendError::from)?);
         Ok(())
     }

@@ -10,6 +10,7 @@ use handfast_wire::v1::blame::Kind;
 
 use super::Transaction;
 use crate::branch::Branch;
+use crate::branch::queue_work::RowUse;
 use crate::commit::request::LastSends;
 use crate::commit::within::Within;
 use crate::error::{HandlerError, RequestError};
@@ -33,6 +34,11 @@ impl Transaction {
     pub(crate) async fn end_call(&mut self) -> Result<(), RollbackCause> {
         self.has_earlier_call = true;
         self.send_last_now().await?;
+        // No savepoint of a later call can undo these sends, so they need no row.
+        if let (Some(buffer), RowUse::Buffered) = (&mut self.own.group, self.own.row_use) {
+            buffer.remove_send_row(self.own.send_row);
+            self.own.row_use = RowUse::None;
+        }
         self.failure().map_or(Ok(()), |failure| Err(failure.cause))
     }
 

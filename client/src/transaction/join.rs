@@ -227,7 +227,9 @@ impl Transaction {
             ResourceKind::Service => QueuesBranch::start(&self.pool, &resource, &xid, self.own.deadline()).await,
             kind => Err(other_kind(name.clone(), kind, "queues")),
         };
-        self.joined(name, joined.map(|branch| Branch::Queues(Box::new(branch))))
+        self.joined(name, joined.map(|branch| Branch::Queues(Box::new(branch))))?;
+        self.use_row(self.own.send_row);
+        Ok(())
     }
 
     async fn join_participant(&mut self, name: &ResourceName) -> Result<(), EnlistError> {

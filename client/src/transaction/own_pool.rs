@@ -22,7 +22,8 @@ impl Transaction {
     /// which is a pool of sqlx or a [`DatabaseAdapter`](crate::DatabaseAdapter).
     ///
     /// Its statements commit with [`Self::commit`], and the connection then returns to the pool. Do not run `COMMIT` or
-    /// `ROLLBACK` on it. A nested transaction of its library is a savepoint, as usual.
+    /// `ROLLBACK` on it. A nested transaction of its library is a savepoint, as usual. A rollback to a savepoint also
+    /// undoes the sends that followed it.
     pub async fn join<P: Joinable>(&mut self, name: &str, pool: &P) -> Result<&mut P::Connection, EnlistError> {
         self.join_at(name, pool, None).await
     }
@@ -57,6 +58,7 @@ impl Transaction {
             }
         }
         self.timed_out().map_or(Ok(()), |failure| Err(EnlistError::RollbackOnly(failure.cause)))?;
+        self.write_joined_rows(&name).await?;
         match self.branches.get_mut(&name) {
             Some(Branch::Joined(branch)) if isolation.is_none() || isolation == branch.isolation => {
                 let connection = branch.open().connection();

@@ -2,6 +2,7 @@
 //! the server reads the outcome from the database (P127).
 
 mod followed;
+pub(crate) mod scope;
 
 use std::error::Error;
 use std::time::Duration;
@@ -14,7 +15,9 @@ use handfast_wire::v1;
 use handfast_wire::v1::database_error::Step;
 use tokio::time::timeout;
 
+use self::scope::WithinScope;
 use super::causes::is_timeout;
+use super::send_rows::WRITING;
 use super::{Transaction, resource_name};
 use crate::branch::enlist::{Enlisted, not_enlisted};
 use crate::commit::outcome::InDoubt;
@@ -52,18 +55,37 @@ impl Transaction {
     /// `database`: `|db, sql| db.execute(AssertSqlSafe(sql))` for sqlx, and `|db, sql| Box::pin(db.batch_execute(sql))`
     /// for tokio-postgres. If Handfast may begin that transaction, [`Self::join`] is simpler.
     ///
-    /// Do all writes and queue work in `work`, and commit the database after it. That commit decides, so [`Self::commit`]
-    /// and [`Self::rollback`] then only ask the server what the database has done.
-    pub async fn within<D: ?Sized, T, E: Into<SqlError>, R>(
+    /// Do all writes and queue work through the [`WithinScope`], and commit the database afterwards. That commit decides,
+    /// so [`Self::commit`] and [`Self::rollback`] then only ask the server what the database has done.
+    pub async fn within<D: ?Sized, T: 'static, E: Into<SqlError> + 'static, R>(
         &mut self,
         resource: &str,
         database: &mut D,
-        mut execute: impl for<'a> FnMut(&'a mut D, &'a str) -> BoxFuture<'a, Result<T, E>>,
-        work: impl AsyncFnOnce(&mut Transaction, &mut D) -> Result<R, HandlerError>,
+        mut execute: impl for<'a> FnMut(&'a mut D, &'a str) -> BoxFuture<'a, Result<T, E>> + Send,
+        work: impl AsyncFnOnce(&mut WithinScope<'_, D>) -> Result<R, HandlerError>,
     ) -> Result<R, WithinError> {
         self.open_within(resource, database, &mut execute).await?;
-        let result = work(self, database).await.map_err(WithinError::Work)?;
+        let result = work(&mut WithinScope::new(self, database, &mut execute)).await.map_err(WithinError::Work)?;
         self.prepare(database, execute).await.map(|()| result)
+    }
+
+    /// Precedes the work's statements under [`Self::within`]. Used by the conformance driver.
+    #[doc(hidden)]
+    pub async fn write_within_rows<D: ?Sized, T, E: Into<SqlError>>(
+        &mut self,
+        database: &mut D,
+        mut execute: impl for<'a> FnMut(&'a mut D, &'a str) -> BoxFuture<'a, Result<T, E>>,
+    ) -> Result<(), WithinError> {
+        let Some(Within { resource, enlisted, .. }) = &self.within else { return Ok(()) };
+        let (resource, send) = (resource.clone(), enlisted.script.as_ref().map(|it| it.send.clone()));
+        let sql = self.due_rows(&resource, &send.unwrap_or_default()).await.map_err(WithinError::RollbackOnly)?;
+        if sql.is_empty() {
+            return Ok(());
+        }
+        self.own.enter(WRITING).map_err(WithinError::RollbackOnly)?;
+        let result = run(sql, database, &mut execute).await;
+        self.own.leave();
+        result.map_err(|cause| self.sql_failed(Step::Work, cause))
     }
 
     /// The part of [`Self::within`] that precedes the work. Used by the conformance driver.
@@ -273,8 +295,9 @@ impl Transaction {
         let ready = ending.make_ready().await;
         self.branches = ending.branches.into_iter().collect();
         let (prepared, _) = ready.map_err(|failure| WithinError::RollbackOnly(failure.cause))?;
-        let (id, is_sending) = (self.id, !sends.is_empty());
-        let asking = async { CommitRequest::start(&session, id, prepared, sends, None).await?.answer().await };
+        let (id, is_sending, send_rows) = (self.id, !sends.is_empty(), self.written_rows());
+        let asking =
+            async { CommitRequest::start(&session, id, (prepared, send_rows), sends, None).await?.answer().await };
         // Whoever gives up this wait rolls the database back, perhaps before the server's check. A rollback without
         // blame would then reject the messages (P129).
         self.blame_within(v1::Blame::outage("the prepare was given up before it was answered".to_owned()));

@@ -33,7 +33,7 @@ async fn a_prepare_that_is_dropped_or_times_out_rejects_nothing() {
         };
         tokio::select! {
             () = script => {}
-            result = tx.within("shop", &mut database, execute, async |_, ()| Ok(())) => assert!(result.is_err()),
+            result = tx.within("shop", &mut database, execute, async |_| Ok(())) => assert!(result.is_err()),
         }
         assert_eq!(tokio::join!(peer.expect_rollback(id), tx.rollback(Blame::None)).0.kind(), kind);
     }

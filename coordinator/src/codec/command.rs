@@ -119,6 +119,14 @@ enum CommandForm {
         name: String,
         resource: ResourceRecordV3,
     },
+    /// Since feature level 37.
+    DelegateWithSendRows {
+        id: IdForm,
+        resource: String,
+        branches: Vec<String>,
+        chain: Option<u64>,
+        send_rows: std::ops::Range<u32>,
+    },
 }
 
 /// Appends the serialized form of `command`.
@@ -144,9 +152,13 @@ fn to_form(command: &Command) -> CommandForm {
             CommandForm::Resolve { id: (*id).into(), outcome: outcome_number(*outcome), branches: names_of(branches) }
         }
         Command::RemoveResource { name } => CommandForm::RemoveResource { name: name.to_string() },
-        Command::Delegate { id, resource, branches, chain } => {
+        Command::Delegate { id, resource, branches, chain, send_rows } => {
             let (id, resource, branches) = ((*id).into(), resource.to_string(), names_of(branches));
             match chain {
+                _ if !send_rows.is_empty() => {
+                    let (chain, send_rows) = (chain.map(|chain| chain.sequence), send_rows.clone());
+                    CommandForm::DelegateWithSendRows { id, resource, branches, chain, send_rows }
+                }
                 Some(chain) => CommandForm::DelegateInChain { id, resource, branches, chain: chain.sequence },
                 None => CommandForm::Delegate { id, resource, branches },
             }
@@ -215,11 +227,23 @@ fn from_form(form: CommandForm) -> Result<Command, RecordUnreadable> {
             resource: name(resource)?,
             branches: branches_named(branches)?,
             chain: None,
+            send_rows: 0..0,
         },
         CommandForm::DelegateInChain { id, resource, branches, chain: sequence } => {
             let id = GlobalId::from(id);
             let chain = Some(GlobalId { sequence, ..id });
-            Command::Delegate { id, resource: name(resource)?, branches: branches_named(branches)?, chain }
+            Command::Delegate {
+                id,
+                resource: name(resource)?,
+                branches: branches_named(branches)?,
+                chain,
+                send_rows: 0..0,
+            }
+        }
+        CommandForm::DelegateWithSendRows { id, resource, branches, chain, send_rows } => {
+            let id = GlobalId::from(id);
+            let chain = chain.map(|sequence| GlobalId { sequence, ..id });
+            Command::Delegate { id, resource: name(resource)?, branches: branches_named(branches)?, chain, send_rows }
         }
         CommandForm::Decide { id, branches } => Command::Decide { id: id.into(), branches: branches_named(branches)? },
         CommandForm::Conclude { id, outcome: number, forced } => Command::Conclude {

@@ -170,6 +170,9 @@ const IN_CHAIN_VERSION: u8 = 2;
 /// From feature level 31, a transaction has this version, and ends with its optional chain and its received messages.
 const COUNTED_VERSION: u8 = 3;
 
+/// From feature level 37, a transaction with send rows has this version, and ends with both options and their numbers.
+const SEND_ROWS_VERSION: u8 = 4;
+
 #[derive(Debug, Serialize, Deserialize)]
 struct BranchForm {
     resource: String,
@@ -191,6 +194,9 @@ pub(crate) fn encode_transaction(transaction: &Transaction) -> Bytes {
         branches: transaction.branches.iter().map(branch).collect(),
     };
     match (transaction.chain.map(|chain| chain.sequence), &transaction.received) {
+        (chain, received) if !transaction.send_rows.is_empty() => {
+            encode_whole_version(SEND_ROWS_VERSION, &(form, chain, received, &transaction.send_rows))
+        }
         (chain, Some(received)) => encode_whole_version(COUNTED_VERSION, &(form, chain, received)),
         (Some(chain), None) => encode_whole_version(IN_CHAIN_VERSION, &(form, chain)),
         (None, None) => encode_whole(&form),
@@ -198,14 +204,15 @@ pub(crate) fn encode_transaction(transaction: &Transaction) -> Bytes {
 }
 
 pub(crate) fn decode_transaction(id: GlobalId, bytes: &[u8]) -> Result<Transaction, RecordUnreadable> {
-    let (form, chain, received): (TransactionForm, Option<u64>, Option<Received>) = match bytes.first() {
+    let (form, chain, received, send_rows): (TransactionForm, Option<u64>, Option<Received>, _) = match bytes.first() {
+        Some(&SEND_ROWS_VERSION) => decode_version(SEND_ROWS_VERSION, bytes)?,
         Some(&COUNTED_VERSION) => {
-            decode_version(COUNTED_VERSION, bytes).map(|(form, chain, received)| (form, chain, Some(received)))?
+            decode_version(COUNTED_VERSION, bytes).map(|(form, chain, received)| (form, chain, Some(received), 0..0))?
         }
         Some(&IN_CHAIN_VERSION) => {
-            decode_version(IN_CHAIN_VERSION, bytes).map(|(form, chain)| (form, Some(chain), None))?
+            decode_version(IN_CHAIN_VERSION, bytes).map(|(form, chain)| (form, Some(chain), None, 0..0))?
         }
-        _ => (decode(bytes)?, None, None),
+        _ => (decode(bytes)?, None, None, 0..0),
     };
     let branch = |form: BranchForm| {
         Ok(RecordedBranch {
@@ -220,6 +227,7 @@ pub(crate) fn decode_transaction(id: GlobalId, bytes: &[u8]) -> Result<Transacti
         outcome: form.outcome.map(outcome).transpose()?,
         chain: chain.map(|sequence| GlobalId { sequence, ..id }),
         received,
+        send_rows,
         decision: form.decision,
         since: Timestamp(form.since),
         branches: form.branches.into_iter().map(branch).collect::<Result<_, _>>()?,

@@ -11,6 +11,7 @@ use super::checks::Checks;
 use super::copies::{Copies, copy_problem};
 use super::dropped::Missing;
 use super::note::NoteTimes;
+use super::send_rows::RowReads;
 use super::verification::Verification;
 use crate::limits::{IN_FLIGHT_MAX, NAMED_MAX, SLOTS_RESERVED};
 use crate::state::Verdict;
@@ -49,6 +50,7 @@ pub(super) struct Attachment {
     pub fencing: BTreeSet<GlobalId>,
     pub markers: Markers,
     pub checks: Checks,
+    pub row_reads: RowReads,
     pub missing: Missing,
     pub copies: Copies,
     pub verification: Option<Verification>,
@@ -108,6 +110,8 @@ pub(super) struct Markers {
     pub clearing: bool,
     /// Whether a transaction with the row of an anchor has ended since such rows were last deleted (P137).
     pub has_anchors: bool,
+    /// The highest transaction whose send rows may still have to be deleted (P253).
+    pub last_with_rows: Option<GlobalId>,
     /// The end of a range that is deleted once a call after this one has verified its rows (P112).
     pub unverified: Option<(GlobalId, CallId)>,
 }
@@ -134,6 +138,7 @@ impl Attachment {
             fencing: BTreeSet::new(),
             markers: Markers::default(),
             checks: Checks::default(),
+            row_reads: RowReads::default(),
             missing: Missing::default(),
             copies: Copies::default(),
             verification: None,

@@ -24,12 +24,15 @@ pub(super) enum HoldingAwaits {
 pub(super) enum DelegatedAwaits {
     Query(Query),
     Blame(Blame),
+    /// The database has committed, and its send rows are being read (P251).
+    SendRows,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum InDoubtAwaits {
     Query(Query),
     Blame(Blame),
+    SendRows,
     /// The result of the recovery statement (P12), which is queued or in flight.
     Fence,
     /// The result of the lookup that postpones this report (P160).
@@ -94,6 +97,7 @@ impl Phase {
             *self = Phase::InDoubt(match awaits {
                 DelegatedAwaits::Query(query) => InDoubtAwaits::Query(query),
                 DelegatedAwaits::Blame(blame) => InDoubtAwaits::Blame(blame),
+                DelegatedAwaits::SendRows => InDoubtAwaits::SendRows,
             });
         }
     }
@@ -143,9 +147,13 @@ impl Phase {
         matches!(self, Phase::InDoubt(InDoubtAwaits::Move(_) | InDoubtAwaits::RepeatedLookup(_)))
     }
 
+    pub fn awaits_send_rows(self) -> bool {
+        matches!(self, Phase::Delegated(DelegatedAwaits::SendRows) | Phase::InDoubt(InDoubtAwaits::SendRows))
+    }
+
     /// Whether the owner's report waits until a lookup finds its marker row.
     pub fn postpones_report(self) -> bool {
-        matches!(self, Phase::InDoubt(InDoubtAwaits::Lookup(_))) || self.is_elsewhere()
+        matches!(self, Phase::InDoubt(InDoubtAwaits::Lookup(_))) || self.is_elsewhere() || self.awaits_send_rows()
     }
 
     /// The reason for which the transaction awaits an operator.

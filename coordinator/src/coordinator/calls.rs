@@ -1,8 +1,12 @@
 //! Calls to resources. Calls are queued until the resource is attached, and only a bounded number run concurrently.
 //! Each response is routed to its handler.
 
-use handfast_protocol::marker::{Anchor, absence_row};
-use handfast_protocol::{BranchCommit, GlobalId, MarkerCheck, Outcome, RequestId, ResourceKind, ResourceName, Xid};
+use std::collections::BTreeSet;
+
+use handfast_protocol::marker::{Anchor, absence_row, send_row};
+use handfast_protocol::{
+    BranchCommit, GlobalId, MarkerCheck, Outcome, RequestId, ResourceKind, ResourceName, SendRows, Xid,
+};
 use handfast_store::StoreError;
 
 use super::adoption::Adopter;
@@ -74,6 +78,14 @@ pub(super) enum ResourceCall {
     FenceAll {
         ids: Vec<GlobalId>,
     },
+    /// The two steps of a check of send rows (P251).
+    ReadSendRows {
+        rows: Vec<SendRows>,
+    },
+    UndoSends {
+        id: GlobalId,
+        rows: BTreeSet<u32>,
+    },
     /// Rolls back a branch of an unlogged transaction. If the call fails, the sweep rolls the branch back.
     Undo {
         id: GlobalId,
@@ -91,6 +103,10 @@ pub(super) enum ResourceCall {
     },
     /// Deletes the stored rows of all anchors (P137).
     ClearAnchors,
+    /// Deletes the send rows of all transactions up to this one (P253).
+    ClearSendRows {
+        through: GlobalId,
+    },
     Forget {
         xid: Xid,
     },
@@ -196,6 +212,12 @@ impl Coordinator {
                 self.attachments.get_mut(name).expect("only attached resources are called").fencing.extend(ids);
                 ResourceRequest::FenceAll { ids: ids.clone() }
             }
+            ResourceCall::ReadSendRows { rows } => ResourceRequest::ReadSendRows { rows: rows.clone() },
+            ResourceCall::UndoSends { id, rows } => ResourceRequest::UndoSends { xid: xid(*id), rows: rows.clone() },
+            ResourceCall::ClearSendRows { through } => ResourceRequest::ClearMarkers {
+                from: send_row(*identity.ids().start(), 0),
+                through: send_row(*through, u32::MAX),
+            },
             ResourceCall::Undo { id } => self.rollback_request(*id, name),
             ResourceCall::Sweep { xid, outcome: Outcome::Committed } => ResourceRequest::Commit { xid: xid.clone() },
             ResourceCall::Sweep { xid, outcome: Outcome::RolledBack } => ResourceRequest::Rollback { xid: xid.clone() },
@@ -240,6 +262,9 @@ impl Coordinator {
             | ResourceCall::Sweep { .. }
             | ResourceCall::Clear { .. }
             | ResourceCall::ClearAnchors
+            | ResourceCall::ReadSendRows { .. }
+            | ResourceCall::UndoSends { .. }
+            | ResourceCall::ClearSendRows { .. }
             | ResourceCall::Verify(_)
             | ResourceCall::Forget { .. } => true,
         };
@@ -313,6 +338,11 @@ impl Coordinator {
             ResourceCall::Undo { id } => self.undone(cx, id, &name, &result),
             ResourceCall::Sweep { xid, outcome } => self.swept(cx, &name, &xid, outcome, &result),
             ResourceCall::Clear { through, .. } => self.clear_markers_completed(cx, &name, through, &result),
+            ResourceCall::ReadSendRows { rows } => self.send_rows_read(cx, &name, rows, &result),
+            ResourceCall::UndoSends { id, .. } => self.rows_step_ended(cx, id, &name, result.err().as_ref()),
+            ResourceCall::ClearSendRows { through } => {
+                attachment.markers.last_with_rows.take_if(|last| *last <= through && result.is_ok());
+            }
             ResourceCall::ClearAnchors => attachment.markers.has_anchors |= result.is_err(),
             ResourceCall::Verify(_) => self.verified(cx, &name, call, result),
             // If the call failed and the service still has the branch, a later scan finds it.
@@ -369,7 +399,12 @@ fn check_response_type(
             matches!(&reply, ResourceResponse::FencedAll(found) if found.len() == ids.len())
         }
         ResourceCall::Verify(_) => matches!(reply, ResourceResponse::Checked(_) | ResourceResponse::Scanned(_)),
-        ResourceCall::Clear { .. } | ResourceCall::ClearAnchors | ResourceCall::Forget { .. } => {
+        ResourceCall::ReadSendRows { .. } => matches!(reply, ResourceResponse::Listed(_)),
+        ResourceCall::Clear { .. }
+        | ResourceCall::ClearAnchors
+        | ResourceCall::ClearSendRows { .. }
+        | ResourceCall::UndoSends { .. }
+        | ResourceCall::Forget { .. } => {
             matches!(reply, ResourceResponse::Done)
         }
     };

@@ -54,7 +54,9 @@ impl Coordinator {
         let transaction = self.transactions.get_mut(&id).expect("it is active");
         transaction.phase = Phase::Preparing;
         transaction.reached.commit_requested = Some(cx.now);
-        if transaction.is_within() {
+        let is_within = transaction.is_within();
+        self.note_send_rows(id, votes.send_rows);
+        if is_within {
             self.check_for_prepare(cx, id);
         } else {
             self.request_votes(cx, id);
@@ -140,9 +142,14 @@ impl Coordinator {
 
     /// Checks that the client has prepared its databases, and that the last resource may join now.
     fn votes_fit(&self, id: GlobalId, votes: &Votes) -> Result<(), RequestRefused> {
-        let Votes { prepared, joining } = votes;
+        let Votes { prepared, joining, send_rows } = votes;
         if let Some(last) = joining {
             self.may_join_last(id, last)?;
+        }
+        let last = joining.as_ref().map(|last| &last.name).or(self.transactions[&id].last.as_ref());
+        let is_database = |name| self.transactions[&id].branches.get(name).is_some_and(|it| it.kind.is_database());
+        if let Some((name, _)) = send_rows.iter().find(|(name, _)| Some(name) != last && !is_database(name)) {
+            return Err(RequestRefused::NotEnlisted { id, name: name.clone() });
         }
         self.has_prepared(id, OWNER, prepared)
     }
@@ -230,10 +237,13 @@ impl Coordinator {
         Ok(())
     }
 
-    fn decide_if_prepared(&mut self, cx: &mut Context<'_>, id: GlobalId) {
+    pub(super) fn decide_if_prepared(&mut self, cx: &mut Context<'_>, id: GlobalId) {
         let transaction = self.transactions.get_mut(&id).expect("it is being prepared");
         if !transaction.is_prepared() && !is(Mutant::DecidesBeforeVotes) {
             return;
+        }
+        if transaction.has_rows_in_branches() {
+            return self.check_send_rows(cx, id);
         }
         let is_voter =
             |phase| phase == BranchPhase::Prepared || is(Mutant::DecidesBeforeVotes) && phase == BranchPhase::Preparing;
@@ -248,7 +258,8 @@ impl Coordinator {
                     let committers = std::mem::take(&mut transaction.committers);
                     self.respond_all(cx, committers, &Ok(Response::Go { verifies: false, probe: None, check: None }));
                 }
-                Command::Delegate { id, resource, branches, chain }
+                let send_rows = self.transactions[&id].rows_at_last();
+                Command::Delegate { id, resource, branches, chain, send_rows }
             }
             None => {
                 transaction.phase = Phase::Deciding;

@@ -117,7 +117,7 @@ impl Coordinator {
     pub fn is_unconcluded(&self, id: GlobalId) -> bool {
         self.transactions.get(&id).is_some_and(|transaction| match transaction.phase {
             Phase::Concluding { outcome: Outcome::Committed } => transaction.link.is_committed,
-            phase => phase.is_in_doubt(),
+            phase => phase.is_in_doubt() || phase.awaits_send_rows(),
         })
     }
 
@@ -241,6 +241,7 @@ impl Coordinator {
             InDoubtAwaits::Fence
             | InDoubtAwaits::Lookup(_)
             | InDoubtAwaits::RepeatedLookup(_)
+            | InDoubtAwaits::SendRows
             | InDoubtAwaits::Blame(_) => {}
         }
     }
@@ -286,7 +287,7 @@ impl Coordinator {
         Ok(())
     }
 
-    fn query_later(&mut self, cx: &Context<'_>, id: GlobalId) {
+    pub(super) fn query_later(&mut self, cx: &Context<'_>, id: GlobalId) {
         let transaction = self.transactions.get_mut(&id).expect("the caller found it");
         transaction.phase = Phase::IN_DOUBT;
         transaction.attempts += 1;
@@ -347,6 +348,9 @@ impl Coordinator {
 
     pub(super) fn conclude(&mut self, cx: &mut Context<'_>, id: GlobalId, outcome: Outcome) {
         let transaction = self.transactions.get_mut(&id).expect("the caller found it");
+        if outcome == Outcome::Committed && transaction.send_rows.is_some() && transaction.forced.is_none() {
+            return self.await_send_rows(cx, id);
+        }
         transaction.phase = Phase::Concluding { outcome };
         match outcome {
             Outcome::Committed if self.awaits_predecessor(id) => return,

@@ -108,6 +108,11 @@ pub enum Action {
         id: GlobalId,
         reason: RollbackReason,
     },
+    /// The local branch must leave out the sends with these rows. Its commit is proposed afterwards (P251).
+    UndoLocal {
+        id: GlobalId,
+        rows: std::collections::BTreeSet<u32>,
+    },
     /// A message for the server's log.
     Note(Note),
     /// The host passes [`Event::BarrierPassed`] when everything committed to the log before this is applied (P8).

@@ -45,9 +45,11 @@ impl Coordinator {
             Phase::Holding(HoldingAwaits::Operator) => true,
             Phase::Delegated(DelegatedAwaits::Query(_)) => self.timers.has(&Timer::Silence(id)),
             Phase::Delegated(DelegatedAwaits::Blame(blame)) => will_blame(blame),
+            Phase::Delegated(DelegatedAwaits::SendRows) => self.is_checking_rows(id),
             Phase::InDoubt(awaits) => match awaits {
                 InDoubtAwaits::Query(_) => is_queried(),
                 InDoubtAwaits::Blame(blame) => will_blame(blame),
+                InDoubtAwaits::SendRows => self.is_checking_rows(id),
                 InDoubtAwaits::Fence => is_due(ResourceCall::Fence { id }),
                 InDoubtAwaits::Lookup(_) | InDoubtAwaits::RepeatedLookup(_) => {
                     is_due(ResourceCall::LookUpMarker { id })

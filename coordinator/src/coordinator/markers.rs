@@ -118,6 +118,11 @@ impl Coordinator {
         let resource = name.clone();
         match result {
             Ok(_) => {
+                // A marker row without its send rows would undo their sends, so they go last (P253).
+                if self.attachments[name].markers.last_with_rows.is_some() {
+                    let through = if is(Mutant::ClearsSendRowsEarly) { self.own_id(u64::MAX) } else { through };
+                    self.enqueue(cx, name, ResourceCall::ClearSendRows { through });
+                }
                 let pending = Pending::MarkersCleared { name: name.clone() };
                 self.propose(cx.out, Command::MarkersCleared { resource, through }, pending);
             }

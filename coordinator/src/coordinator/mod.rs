@@ -38,6 +38,7 @@ mod reasons;
 mod registration;
 mod resolved;
 mod rollback;
+mod send_rows;
 mod suggestion;
 mod sweep;
 mod timer;

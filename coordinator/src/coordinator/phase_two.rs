@@ -265,6 +265,8 @@ impl Coordinator {
             transaction.branches.insert(recorded.resource.clone(), LiveBranch::new(kind, phase));
         }
         self.transactions.insert(id, transaction);
+        let last = record.delegated_to.clone().filter(|_| record.is_undecided() && !is(Mutant::ForgetsSendRows));
+        self.note_send_rows(id, Vec::from_iter(last.map(|last| (last, record.send_rows.clone()))));
         self.await_rows(now, id);
     }
 }

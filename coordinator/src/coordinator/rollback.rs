@@ -44,6 +44,7 @@ impl Coordinator {
         if let Some(transaction) = self.transactions.get_mut(&id)
             && is_owner
             && transaction.phase.is_delegated()
+            && !transaction.phase.awaits_send_rows()
         {
             // The client received `go` but requests a rollback. It therefore has not committed and will not, so no
             // marker row will appear (P11).

@@ -11,6 +11,7 @@ use super::awaits::{DelegatedAwaits, HoldingAwaits, InDoubtAwaits};
 use super::chains::Link;
 use super::dependents::Dependents;
 use super::early::Early;
+use super::send_rows::RowCheck;
 use crate::{CallFailed, TransactionState};
 
 /// The phase of a transaction. Each variant says what the transaction is waiting for.
@@ -29,7 +30,8 @@ use crate::{CallFailed, TransactionState};
 pub(super) enum Phase {
     /// Waiting for the client.
     Active,
-    /// Waiting for the check of an early marker (P126), and then for the services to vote.
+    /// Waiting for the check of an early marker (P126), then for the services to vote, and then for the send
+    /// rows of two-phase databases (P251).
     Preparing,
     /// Rolled back, and waiting for the check that releases the messages (P128), or for the owner (P129).
     Holding(HoldingAwaits),
@@ -74,6 +76,7 @@ pub(super) struct LiveTransaction {
     pub branches: BTreeMap<ResourceName, LiveBranch>,
     pub dependents: Dependents,
     pub link: Link,
+    pub send_rows: Option<Box<RowCheck>>,
     /// Enlists that wait for a slot (P9).
     pub waiting: Vec<WaitingEnlist>,
     /// Commit requests and reports. They get their response when the outcome may be reported to the client (P19).
@@ -181,6 +184,7 @@ impl LiveTransaction {
             branches: BTreeMap::new(),
             dependents: Dependents::default(),
             link: Link::default(),
+            send_rows: None,
             waiting: Vec::new(),
             committers: Vec::new(),
             watchers: Vec::new(),

@@ -183,6 +183,7 @@ impl Coordinator {
             (Phase::Delegated(_) | Phase::InDoubt(_), Some(name), _) if live.phase.is_open() => {
                 Waits::ForApplication(name)
             }
+            (Phase::Delegated(_), Some(name), _) if live.phase.awaits_send_rows() => Waits::ForRow(name),
             (Phase::Delegated(_), Some(name), _) => Waits::ForClient(name),
             (Phase::InDoubt(InDoubtAwaits::Operator(RowLoss::Restore)), ..) => Waits::ForOperator,
             (Phase::InDoubt(_), Some(name), _) => Waits::ForRow(name),

@@ -76,8 +76,8 @@ impl State {
                 self.discard_histories(overlay, None);
                 Done::Recorded
             }
-            Command::Delegate { id, resource, branches, chain } => {
-                self.delegate(overlay, now, (id, chain), resource, (&branches, received))
+            Command::Delegate { id, resource, branches, chain, send_rows } => {
+                self.delegate(overlay, now, (id, chain), (resource, send_rows), (&branches, received))
             }
             Command::Decide { id, branches } => {
                 self.decide(overlay, now, id, Outcome::Committed, (&branches, Some(received)))?
@@ -109,7 +109,7 @@ impl State {
         overlay: &mut Overlay<'_>,
         now: Timestamp,
         (id, chain): (GlobalId, Option<GlobalId>),
-        resource: ResourceName,
+        (resource, send_rows): (ResourceName, std::ops::Range<u32>),
         (branches, received): (&[Branch], Received),
     ) -> Done {
         let transaction = Transaction {
@@ -121,6 +121,7 @@ impl State {
             since: now,
             branches: recorded(branches),
             received: self.known_receives(branches, received),
+            send_rows,
         };
         self.keep(overlay, transaction);
         Done::Recorded
@@ -141,6 +142,7 @@ impl State {
             id,
             delegated_to: None,
             chain: None,
+            send_rows: 0..0,
             outcome: Some(outcome),
             decision: self.next_decision(),
             since: now,
@@ -220,6 +222,7 @@ impl State {
             outcome: Some(remembered.as_ref().map_or(Outcome::RolledBack, |record| record.outcome)),
             delegated_to: remembered.and_then(|record| record.delegated_to),
             chain: None,
+            send_rows: 0..0,
             decision: self.next_decision(),
             since: now,
             branches: Vec::new(),

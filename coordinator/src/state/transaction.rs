@@ -1,5 +1,7 @@
 //! The durable record of an unfinished transaction.
 
+use std::ops::Range;
+
 use handfast_protocol::{GlobalId, Heuristic, Outcome, ResourceName, Timestamp};
 
 /// The durable record of a transaction that is delegated or decided, but not yet finished.
@@ -24,6 +26,8 @@ pub struct Transaction {
     pub branches: Vec<RecordedBranch>,
     /// `None` below feature level 31.
     pub received: Option<Received>,
+    /// The numbers of its send rows at the last resource (P251).
+    pub send_rows: Range<u32>,
 }
 
 /// The host's number for each queue that a transaction has received from, with the number of messages.

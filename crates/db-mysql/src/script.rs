@@ -2,10 +2,12 @@
 //! session, so the script keeps the old values in variables, and restores them at each end.
 
 use handfast_db::limits::DATABASE_LIMIT_GRACE;
-use handfast_db::script::{GTRID, ISOLATE, Instance, Join, Script, ScriptFault, Step, TIME_LEFT, statements};
+use handfast_db::script::{
+    GTRID, ISOLATE, Instance, Join, Script, ScriptFault, Step, TIME_LEFT, send_row_digits, statements,
+};
 use handfast_db::{ReportedError, insert_marker};
-use handfast_protocol::Xid;
-use handfast_protocol::marker::COPY_ERROR;
+use handfast_protocol::marker::{COMMITTED, COPY_ERROR};
+use handfast_protocol::{GlobalId, Xid};
 
 use crate::coordinator::{EXEMPTING_COMMENT, SYSTEM_DATABASES, failure_if};
 use crate::limits::{ENGINES_TRUSTED_FOR, ENGINES_TRUSTED_FOR_SEARCHES};
@@ -51,6 +53,7 @@ pub fn join(Join { resource, id, probes, instance, allows_xa, .. }: Join<'_>) ->
     let guards = guards(TIME_LEFT, instance);
     let mut script = Script {
         open: vec![format!("SET {guards}, last_insert_id = 0, {check}")],
+        send: vec![insert_send_row(&tables, id)],
         close: vec![format!("RELEASE {for_close}"), format!("SET {check}")],
         undo: undo(is_xa.then_some(&xid), instance),
         roll_back: statements([ROLL_BACK, &restore]),
@@ -92,6 +95,11 @@ pub fn within(instance: Instance) -> Script {
         commit: vec![restore],
         ..Script::default()
     }
+}
+
+/// The application's user need not have the privilege to read the marker row, so this does not look for it (P250).
+pub fn insert_send_row(tables: &Tables, id: GlobalId) -> String {
+    format!("INSERT INTO {} (gtrid, outcome) VALUES (X'{}', '{COMMITTED}')", tables.outcome, send_row_digits(id))
 }
 
 /// The xid as XA statements take it, with `gtrid` in place of its own.

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use handfast_db::script::{Script, send_row_digits};
 use handfast_db::{AnchorSql, WithinSql};
 use handfast_protocol::marker::{Anchor, COMMITTED, absence_row};
 use handfast_protocol::{CoordinatorId, GlobalId, Incarnation, Resource};
@@ -105,7 +106,12 @@ impl Sql {
             closing.insert(0, self.require_row(id, COMMITTED));
         }
         let probe = self.named(&format!("{INSERT} SELECT {key}, '{COMMITTED}', 0 FROM {{resource}} WHERE 1 = 0"));
-        WithinSql { needs_closing: !closing.is_empty(), opening, closing, probe, ..WithinSql::default() }
+        // The subquery fails it outside of the transaction that has the marker row (P250).
+        let outcome =
+            self.named(&format!("(SELECT outcome FROM {{outcome}} WHERE gtrid = {key} AND outcome = '{COMMITTED}')"));
+        let send = vec![format!("{} VALUES ('{}', {outcome}, 0)", self.named(INSERT), send_row_digits(id))];
+        let script = Script { send, ..Script::default() };
+        WithinSql { needs_closing: !closing.is_empty(), opening, closing, probe, script }
     }
 
     pub fn absence(&self, id: GlobalId) -> Option<String> {

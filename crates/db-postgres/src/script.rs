@@ -2,11 +2,11 @@
 
 use handfast_db::ReportedError;
 use handfast_db::limits::DATABASE_LIMIT_GRACE;
-use handfast_db::script::{GTRID, ISOLATE, Join, Script, ScriptFault, Step, TIME_LEFT, statements};
+use handfast_db::script::{GTRID, ISOLATE, Join, ROW, Script, ScriptFault, Step, TIME_LEFT, statements};
 use handfast_protocol::marker::{COMMITTED, COPY_ERROR, OUTCOME_TABLE, RESOURCE_TABLE};
 use handfast_protocol::{PreparedName, Resource};
 
-use crate::coordinator::PostgresAddress;
+use crate::coordinator::{PostgresAddress, send_locks};
 
 /// The cursor of the [`guard`]. It also identifies the transaction, because each end removes it.
 const GUARD: &str = "handfast_guard";
@@ -31,6 +31,12 @@ const RESTORE_USER: &str = "\
     pg_catalog.set_config('role', pg_catalog.current_setting('handfast.role'), true) \
     WHERE pg_catalog.current_setting('handfast.role') <> ''";
 
+/// These enclose the insert of a send row, for the same reason.
+const LEAVE_ROLE: &str = "\
+    SELECT pg_catalog.set_config('handfast.assumed', pg_catalog.current_setting('role'), true), \
+    pg_catalog.set_config('role', NULLIF(pg_catalog.current_setting('handfast.role'), ''), true)";
+const RESUME_ROLE: &str = "SELECT pg_catalog.set_config('role', pg_catalog.current_setting('handfast.assumed'), true)";
+
 /// At REPEATABLE READ, `LOCK TABLE` protects reads only if it precedes the snapshot. DDL takes such locks too, on a table
 /// whose row in the catalog it writes.
 const HAS_LATE_LOCK: &str = "\
@@ -44,7 +50,7 @@ pub fn join(Join { resource, id, probes, ends_session, .. }: Join<'_>) -> Script
     let word = ScriptFault::OwnCommit.word();
     let refusal = format!("{word}, only Handfast commits after join: use within for a framework that commits");
     let guard = guard(GUARD, &refusal, ends_session);
-    let check = format!("SELECT {}, {NOTE_USER}, {}", check_database(resource), time_limits(TIME_LEFT));
+    let mut check = format!("SELECT {}, {NOTE_USER}, {}", check_database(resource), time_limits(TIME_LEFT));
     let mark = format!(
         "INSERT INTO {} (gtrid, outcome) \
          VALUES (pg_catalog.decode('{GTRID}', 'hex'), \
@@ -55,14 +61,29 @@ pub fn join(Join { resource, id, probes, ends_session, .. }: Join<'_>) -> Script
     let mut close = statements([&format!("MOVE FORWARD 0 IN {GUARD}"), DEFERRED, RESTORE_USER]);
     close.extend(probes.iter().cloned().chain([mark]));
     let (unguard, mut commit) = (format!("CLOSE {GUARD}"), Vec::new());
+    let send;
     if resource.kind.is_last_resource() {
         commit = statements([&unguard, "COMMIT"]);
+        send = statements([LEAVE_ROLE, &insert_send_row(resource), RESUME_ROLE]);
     } else {
-        close.extend([unguard, prepare(&PreparedName { id, resource: resource.name.clone() })]);
+        check += &format!(", {}", send_locks::BEGIN);
+        send = vec![send_locks::send(id)];
+        close.extend([send_locks::close(id), unguard, prepare(&PreparedName { id, resource: resource.name.clone() })]);
     }
     let (begin, open, roll_back) =
         (statements(["BEGIN"]), statements([ISOLATE, &guard, &check]), statements(["ROLLBACK"]));
-    Script { begin, open, close, commit, roll_back, abort: abort(), ..Script::default() }
+    Script { begin, open, send, close, commit, roll_back, abort: abort(), ..Script::default() }
+}
+
+/// A client keeps this statement for later transactions, so it derives the key of [`send_row`] from the id (P250).
+///
+/// [`send_row`]: handfast_protocol::marker::send_row
+fn insert_send_row(resource: &Resource) -> String {
+    format!(
+        "INSERT INTO {} (gtrid, outcome) VALUES \
+         (pg_catalog.decode(pg_catalog.concat('0000000000000001', pg_catalog.substr('{GTRID}', 33), '00000000{ROW}'), 'hex'), '{COMMITTED}')",
+        resource.table(OUTCOME_TABLE)
+    )
 }
 
 /// Declares a cursor `WITH HOLD`, which a commit must evaluate and cannot (P242). The failed commit is a rollback, after

@@ -1,7 +1,8 @@
 //! The script of a transaction on an application's connection to SQLite (P240).
 
-use handfast_db::script::{GTRID, Join, Script, ScriptFault, Step, statements};
+use handfast_db::script::{GTRID, Join, Script, ScriptFault, Step, send_row_digits, statements};
 use handfast_db::{ReportedError, insert_marker};
+use handfast_protocol::GlobalId;
 use handfast_protocol::marker::{COMMITTED, OUTCOME_TABLE, RESOURCE_TABLE};
 use rusqlite::ffi::{SQLITE_BUSY, SQLITE_CONSTRAINT, SQLITE_ERROR};
 
@@ -36,7 +37,7 @@ const IS_NOT_FLUSHED: &str = "\
 /// A commit over several files in WAL mode is not atomic.
 const HAS_ATTACHED: &str = "EXISTS (SELECT 1 FROM pragma_database_list WHERE name NOT IN ('main', 'temp'))";
 
-pub fn join(Join { resource, .. }: Join<'_>) -> Script {
+pub fn join(Join { resource, id, .. }: Join<'_>) -> Script {
     let key = format!("X'{GTRID}'");
     let lacks_mark =
         format!("NOT EXISTS (SELECT 1 FROM {OUTCOME_TABLE} WHERE gtrid = {key} AND outcome = '{COMMITTED}')");
@@ -57,6 +58,7 @@ pub fn join(Join { resource, .. }: Join<'_>) -> Script {
         begin: statements([BEGIN]),
         open: statements([&check, GUARD[0], GUARD[1], &format!("SAVEPOINT {SAVEPOINT}")]),
         mark: vec![insert_marker((OUTCOME_TABLE, RESOURCE_TABLE), resource, &key, "", None)],
+        send: vec![insert_send_row(id)],
         find_mark: statements([&fail_if(&[(&lacks_mark, ScriptFault::RolledBack)]), FORGET_CREATION]),
         close: vec![format!("RELEASE {SAVEPOINT}"), fail_if(&[(IS_NOT_FLUSHED, ScriptFault::NotFlushed)])],
         // COMMIT would also succeed in a transaction that other code has begun since the release (P6).
@@ -71,6 +73,16 @@ pub fn join(Join { resource, .. }: Join<'_>) -> Script {
         roll_back: statements(["BEGIN", "ROLLBACK"]),
         ..Script::default()
     }
+}
+
+/// It fails outside of the transaction that has the marker row (P250).
+pub fn insert_send_row(id: GlobalId) -> String {
+    format!(
+        "INSERT INTO {OUTCOME_TABLE} (gtrid, outcome) VALUES (X'{}', \
+         (SELECT outcome FROM {OUTCOME_TABLE} WHERE gtrid = X'{}' AND outcome = '{COMMITTED}'))",
+        send_row_digits(id),
+        id.to_gtrid()
+    )
 }
 
 /// Recovery would not find the marker row in a copy. SQLite resolves symbolic links, and macOS ignores the case.

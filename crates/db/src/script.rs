@@ -3,10 +3,20 @@
 
 use std::time::Duration;
 
+use handfast_protocol::marker::send_row;
 use handfast_protocol::{GlobalId, Resource};
 
 /// What a client replaces with the hexadecimal id of its transaction.
 pub const GTRID: &str = "{gtrid}";
+
+/// What a client replaces with the number of a send row, in 8 hexadecimal digits (P250).
+pub const ROW: &str = "{row}";
+
+/// The hexadecimal digits of a send row's key, with [`ROW`] at their end.
+pub fn send_row_digits(id: GlobalId) -> String {
+    let digits = send_row(id, 0).to_gtrid().to_string();
+    format!("{}{ROW}", &digits[..digits.len() - 2 * size_of::<u32>()])
+}
 
 /// What a client replaces with the milliseconds until the transaction's timeout.
 pub const TIME_LEFT: &str = "{ms}";
@@ -21,6 +31,7 @@ pub struct Script {
     pub begin: Vec<String>,
     pub open: Vec<String>,
     pub mark: Vec<String>,
+    pub send: Vec<String>,
     pub close: Vec<String>,
     pub commit: Vec<String>,
     pub undo: Vec<String>,

@@ -6,6 +6,7 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use handfast_client::{Blame, EnlistError, RefusalCode, WithinError};
+use handfast_protocol::marker::SEND_ROWS_MAX;
 use handfast_protocol::{ResourceKind, ResourceName};
 use handfast_wire::v1;
 use serde::{Deserialize, Serialize};
@@ -44,6 +45,10 @@ pub struct Enlisted {
     /// followed by a space and a text that the error must contain.
     #[serde(skip_serializing_if = "Option::is_none")]
     outage_errors: Option<Vec<String>>,
+    /// For a database: the statements that let a savepoint undo a send. Replace `{row}` with the 8 hexadecimal digits of
+    /// a number that counts from 1, run them, and then send with that number as `row`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    send: Vec<String>,
     /// For SQLite: statements to run before `sql`. Ignore their rows and errors.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     settings: Vec<String>,
@@ -63,6 +68,30 @@ pub struct Enlisted {
 pub struct Prepared {
     /// The statements to run in your transaction at the database, in order, before its COMMIT.
     sql: Vec<String>,
+}
+
+#[derive(Debug, Default, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct SendRow {
+    /// The number with which you have run the `send` statements of the enlist. The messages are sent only if that row
+    /// commits.
+    #[param(minimum = 1, maximum = 1_000_000)]
+    row: Option<u32>,
+}
+
+impl SendRow {
+    /// Precedes a send in the transaction.
+    pub fn apply<'t>(&self, mut in_use: InUse<'t>) -> Result<InUse<'t>, Problem> {
+        let is_valid = |row| (1..=SEND_ROWS_MAX).contains(&row) && in_use.transaction().enlisted().script.is_some();
+        if !self.row.is_none_or(is_valid) {
+            in_use.put_back();
+            return Err(Problem::malformed(format!(
+                "row must be 1 to {SEND_ROWS_MAX}, and follow a database's enlist"
+            )));
+        }
+        in_use.transaction().use_written_row(self.row.unwrap_or_default());
+        Ok(in_use)
+    }
 }
 
 /// Enlists a participant or a database. A repetition has the same response; for a database, only before any other request.
@@ -106,7 +135,7 @@ async fn enlist_database(
         None => in_use.transaction().opening_sql(name.as_str(), limit).await,
     };
     let v1::Enlisted { probe, outage_errors, script, .. } = in_use.transaction().enlisted();
-    let v1::Script { settings, undo, roll_back, abort, .. } = *script.unwrap_or_default();
+    let v1::Script { send, settings, undo, roll_back, abort, .. } = *script.unwrap_or_default();
     match &opening {
         Ok(sql) => in_use.put_back_enlisted(name, sql.clone()),
         // The program repeats its database's transaction, and would repeat its sends with it.
@@ -118,6 +147,7 @@ async fn enlist_database(
         sql: Some(opening?),
         probe: Some(probe),
         outage_errors: Some(outage_errors),
+        send,
         settings,
         undo,
         roll_back,

@@ -19,6 +19,7 @@ use utoipa::IntoParams;
 use super::body::{Content, RequestBody, ReservedBody, has_content_type};
 use super::caller::Caller;
 use super::delivery_options::{delivery_options, wait_reached};
+use super::enlist::SendRow;
 use super::limits::{PAGE_BYTES_AIM, RECORDS_MAX, SCANNED_MAX, TRACED_BATCH_BYTES_MAX, WAIT_MAX};
 use super::openapi::{MessageHeaders, MessageToSend, RawBody, TransactionHeaders};
 use super::pages::{Pagination, page};
@@ -174,7 +175,7 @@ pub async fn send(
     // A retry with the same key gets the original response.
     incoming.options = incoming.options.once(key.unwrap_or_default());
     if let Some(id) = transaction {
-        return send_in(&gateway.transactions, id, &caller, &queue, incoming).await;
+        return send_in(&gateway.transactions, id, &caller, &queue, incoming, &SendRow::default()).await;
     }
     let count = incoming.messages.len();
     let options = if is_express { incoming.options.express() } else { incoming.options };

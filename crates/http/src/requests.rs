@@ -11,6 +11,7 @@ use utoipa::IntoParams;
 
 use super::body::{RequestBody, ReservedBody};
 use super::caller::Caller;
+use super::enlist::SendRow;
 use super::limits::WAIT_MAX;
 use super::messages::{RequestMessages, Scheduling, idempotency_key, read_messages, sent};
 use super::openapi::{MessageHeaders, RawBody, TransactionHeaders};
@@ -77,7 +78,7 @@ pub async fn request(
 /// Replies to the message that the transaction received last.
 #[utoipa::path(
     post, path = "/transactions/{id}/reply", tag = "transactions", operation_id = "reply",
-    params(TransactionInPath, Scheduling, MessageHeaders, TransactionHeaders),
+    params(TransactionInPath, SendRow, Scheduling, MessageHeaders, TransactionHeaders),
     request_body(content((RawBody = "application/octet-stream"))),
     responses(
         (status = CREATED, description = "The reply is sent when the transaction commits", body = MessageSent),
@@ -88,6 +89,7 @@ pub async fn reply(
     State(gateway): State<Gateway>,
     caller: Caller,
     TransactionInPath(id): TransactionInPath,
+    Parameters(row): Parameters<SendRow>,
     Parameters(scheduling): Parameters<Scheduling>,
     headers: HeaderMap,
     body: RequestBody,
@@ -98,7 +100,7 @@ pub async fn reply(
     if !message.properties.correlation_id.is_empty() {
         return Err(Problem::malformed("a reply gets its correlation ID from the request; omit it"));
     }
-    let mut in_use = gateway.transactions.take(id, &caller).map_err(|reason| not_open(id, reason))?;
+    let mut in_use = row.apply(gateway.transactions.take(id, &caller).map_err(|reason| not_open(id, reason))?)?;
     let Some(request) = in_use.last_received() else {
         in_use.put_back();
         return Err(Problem::malformed(format!("transaction {id} has received no message; receive the request first")));

@@ -18,6 +18,7 @@ use utoipa::{IntoParams, ToSchema};
 use super::body::{Content, RequestBody};
 use super::caller::{Caller, SessionWatch};
 use super::causes::DatabaseError;
+use super::enlist::SendRow;
 use super::limits::{REQUEST_AWAITED_FOR, REQUEST_CHECK_INTERVAL, TRANSACTION_TIMEOUT_MAX};
 use super::messages::{RequestMessages, Scheduling, idempotency_key, read_messages, sent};
 use super::open_transactions::NotOpen;
@@ -116,7 +117,7 @@ impl Target {
 #[utoipa::path(
     post, path = "/transactions/{id}/messages", tag = "transactions", operation_id = "sendInTransaction",
     params(
-        TransactionInPath, Target, Scheduling, MessageHeaders, TransactionHeaders,
+        TransactionInPath, Target, SendRow, Scheduling, MessageHeaders, TransactionHeaders,
         ("Idempotency-Key" = Option<String>, Header, description = "Deduplicates sends. The commit takes the key"),
     ),
     request_body(content(
@@ -131,7 +132,7 @@ pub async fn send(
     State(gateway): State<Gateway>,
     caller: Caller,
     TransactionInPath(id): TransactionInPath,
-    Parameters(target): Parameters<Target>,
+    (Parameters(target), Parameters(row)): (Parameters<Target>, Parameters<SendRow>),
     Parameters(scheduling): Parameters<Scheduling>,
     headers: HeaderMap,
     body: RequestBody,
@@ -140,7 +141,7 @@ pub async fn send(
     let queue = target.queue()?.ok_or_else(|| Problem::malformed("specify the queue, as in ?queue=orders"))?;
     let mut incoming = read_messages(&scheduling, &headers, body).await?;
     incoming.options = incoming.options.once(idempotency_key(&headers)?.unwrap_or_default());
-    send_in(&gateway.transactions, id, &caller, &queue, incoming).await
+    send_in(&gateway.transactions, id, &caller, &queue, incoming, &row).await
 }
 
 pub async fn send_in(
@@ -149,8 +150,9 @@ pub async fn send_in(
     caller: &Caller,
     queue: &QueueName,
     incoming: RequestMessages,
+    row: &SendRow,
 ) -> Result<Response, Problem> {
-    let mut in_use = table.take(id, caller).map_err(|reason| not_open(id, reason))?;
+    let mut in_use = row.apply(table.take(id, caller).map_err(|reason| not_open(id, reason))?)?;
     let count = incoming.messages.len();
     let ids = in_use.transaction().try_send_batch(queue.as_str(), incoming.messages, incoming.options).await;
     in_use.put_back();

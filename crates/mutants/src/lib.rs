@@ -303,6 +303,14 @@ mutants! {
     SendsBackwards = "sends-backwards",
     /// A discarded send stays in its transaction if it has been staged (Q60).
     KeepsStagedSends = "keeps-staged-sends",
+    /// A send stays although its row is missing (P251).
+    KeepsUndoneSends = "keeps-undone-sends",
+    /// Send rows count as undone although their marker row is missing too (P251).
+    UndoesWithoutMarker = "undoes-without-marker",
+    /// A new epoch concludes a transaction without reading its send rows (P251).
+    ForgetsSendRows = "forgets-send-rows",
+    /// Send rows are deleted before their transaction has ended (P253).
+    ClearsSendRowsEarly = "clears-send-rows-early",
     /// A transaction sends although a replay has marked its message (Q61).
     SendsInReplay = "sends-in-replay",
     /// A message whose replay discards sends shares its transaction with others (Q61).

@@ -62,6 +62,9 @@ pub enum Command {
     Unstage { stages: Vec<StageId>, bodies: Vec<BodyId> },
     /// Removes sends from the staged work of an active branch (Q60). -> [`Done::Staged`]
     DiscardStaged { stage: StageId, ids: BTreeSet<MessageId> },
+    /// Marks the sends with these rows as undone, in the prepared branch or else in the stage (P251). Since feature
+    /// level 37. -> [`Done::Staged`]
+    UndoSends { xid: Xid, stage: Option<StageId>, rows: BTreeSet<u32> },
 
     /// Commits an active branch in one record: a local transaction, a one-phase commit, or the queue's half of a
     /// one-log decision. With `hold`, its sends take their positions but stay locked until [`Command::Release`] (P10).

@@ -35,5 +35,5 @@ pub use load::{Load, Loads};
 pub use order_key::{KeyHash, QueueKey, Turn};
 pub use pending::{ClientId, PendingCommand, Sender};
 pub use protection::{SignatureCheck, Unprotected};
-pub use record::{Actor, Grouping, MarkedQueue, More, OldPosition, QueueRecord, Status, StoredMessage};
+pub use record::{Actor, Grouping, MarkedQueue, More, OldPosition, QueueRecord, SendRow, Status, StoredMessage};
 pub use tally::Tally;

@@ -1,6 +1,7 @@
 //! The in-memory form of the state's records. Their serialized forms are private to the codec.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -135,6 +136,8 @@ pub struct More {
     pub undeliverable: Option<DeadLetterReason>,
     /// The idempotency key of a send in a transaction, until the commit (Q50). No message in a queue has it.
     pub once: Option<Box<Once>>,
+    /// The row that stands for a send in its database's transaction, until the commit. No message in a queue has it.
+    pub send_row: Option<SendRow>,
     pub options: DeliveryOptions,
     /// The queue that `options.acknowledge_to` named when the message was accepted. A later queue of that name may have
     /// other permissions, and gets no acknowledgments.
@@ -163,6 +166,13 @@ pub struct More {
     pub replayed: Option<Box<ReplayMark>>,
     /// It stays with the message in every queue, and its copies inherit it (Q79).
     pub sent_by: Option<SentBy>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SendRow {
+    Number(NonZeroU32),
+    /// The database lacks the row, so the commit leaves the send out (P251).
+    Undone,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -39,6 +39,7 @@ impl State {
             Request::Prepare { xid }
             | Request::Abort { xid, .. }
             | Request::Commit { xid, .. }
+            | Request::UndoSends { xid, .. }
             | Request::Forget { xid } => (xid, true),
             Request::CommitMany { commits } => {
                 return commits.iter().map(|commit| &commit.xid).find(|xid| is_reserved(xid, true));

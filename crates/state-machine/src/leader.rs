@@ -380,9 +380,14 @@ impl Leader {
         &mut self,
         context: StepContext<'_>,
         caller: Caller,
-        req: coordinator::Request,
+        mut req: coordinator::Request,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
+        if let coordinator::Request::Commit { votes, .. } = &mut req
+            && context.state.level() < handfast_queue::limits::SEND_ROWS_LEVEL
+        {
+            votes.send_rows.clear();
+        }
         // The operator of a restored coordinator asks its queue managers what they did (P115).
         if let coordinator::Request::ShowTransaction { id } = req
             && !context.state.has_recoverable(id)
@@ -586,6 +591,11 @@ impl Leader {
                 coordinator::Action::Note(note) => Leader::note(context, note, out)?,
                 coordinator::Action::HoldLocal { id } => {
                     self.manager.hold_messages(&crate::state::local_branch(id), true)
+                }
+                coordinator::Action::UndoLocal { id, rows } => {
+                    let mut actions = Vec::new();
+                    self.manager.undo_sends(crate::state::local_branch(id), rows, &mut actions);
+                    self.carry_manager(context, actions, out)?;
                 }
                 coordinator::Action::LogLocks { id, resource } => self.start_logging(context, id, resource, out),
                 coordinator::Action::CloseLocal { id, reason } => {

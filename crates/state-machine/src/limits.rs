@@ -5,7 +5,7 @@ use std::time::Duration;
 /// The highest feature level whose commands this binary can apply (P31). A new command, or a new meaning of an existing
 /// one, takes the next level. The cluster's level is part of the state, and no command above it is proposed. A binary
 /// with a lower level stops rather than misinterpret the data.
-pub const FEATURE_LEVEL: u16 = 36;
+pub const FEATURE_LEVEL: u16 = 37;
 
 /// This many logged locks stay well below [`RECORD_BYTES_MAX`].
 pub const LOCKS_PER_RECORD: usize = 1_000;

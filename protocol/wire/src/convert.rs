@@ -26,6 +26,8 @@ pub enum Malformed {
     Missing(&'static str),
     #[error("priority {0} is not 0 to 7")]
     Priority(u32),
+    #[error("send rows {0} to {1} are not within 1 to {max}", max = handfast_protocol::marker::SEND_ROWS_MAX)]
+    SendRows(u32, u32),
     #[error("{0} is not a prepare vote")]
     Vote(i32),
     #[error("{0} is not a kind of marker")]

@@ -27,7 +27,7 @@ mod sent;
 
 /// The highest protocol version that this crate supports. A client sends its version in `Hello`, and the server
 /// responds with the lower of the two versions.
-pub const VERSION: u32 = 26;
+pub const VERSION: u32 = 27;
 
 pub use clock::wall_clock;
 pub use codec::{SparingCodec, SparingEncoder};

@@ -172,7 +172,7 @@ async fn p161_within_consumes_nothing_in_an_undeclared_database() {
         transaction.receive("orders").await.unwrap();
         connection.query_drop(format!("use {name}; begin")).await.unwrap();
         let result =
-            transaction.within("ledger", &mut connection, |db, sql| db.query_drop(sql), async |_, _| Ok(())).await;
+            transaction.within("ledger", &mut connection, |db, sql| db.query_drop(sql), async |_| Ok(())).await;
         connection.query_drop(if result.is_ok() { "commit" } else { "rollback" }).await.unwrap();
         let outcome = transaction.commit().await;
         until("the message is settled", || server.has_no_locked_message());

@@ -44,8 +44,8 @@ async fn transactions_and_workers_with_tokio_postgres() -> HandlerResult {
         "shop",
         &mut db,
         |db, sql| Box::pin(db.batch_execute(sql)),
-        async |tx, db| {
-            db.execute("insert into booking (body) values ('ordered')", &[]).await?;
+        async |tx| {
+            tx.db().await?.execute("insert into booking (body) values ('ordered')", &[]).await?;
             Ok(tx.send("orders", Message::text("desk")).await?)
         },
     )

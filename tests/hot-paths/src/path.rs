@@ -229,6 +229,7 @@ fn message(queue: &QueueName) -> NewMessage {
         may_reply: false,
         signature: Default::default(),
         reserved_id: None,
+        send_row: None,
     }
 }
 

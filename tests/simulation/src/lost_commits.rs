@@ -244,7 +244,7 @@ impl World {
             return self.ask(coordinator::Request::Report { id, report: Report::Committed });
         }
         self.write(&Change::Prepare { xid: id.branch(ledger().bqual()), rows });
-        self.ask(Commit { id, votes: Votes { prepared: vec![ledger()], joining: None } })
+        self.ask(Commit { id, votes: Votes { prepared: vec![ledger()], ..Votes::default() } })
     }
 
     /// The response waits for the database's earlier commits (P187).

@@ -258,7 +258,7 @@ impl World {
             Tell { id, report: if luck <= 3 { Report::Uncertain } else { Report::Committed } }
         } else {
             self.write(&Change::Prepare { xid: id.branch(name.bqual()), rows });
-            Commit { id, votes: Votes { prepared: vec![name], joining: None } }
+            Commit { id, votes: Votes { prepared: vec![name], ..Votes::default() } }
         };
         self.server.ask_as(user, self.now, ConnectionId(user.0.into()), Request::Coordinator(last));
         if matches!(luck, 3 | 4) {

@@ -14,7 +14,7 @@ internal sealed class Session : IDisposable
     /// </summary>
     public const long Patience = 15_000;
 
-    private const int ProtocolVersion = 26;
+    private const int ProtocolVersion = 27;
 
     /// <summary>The server closes a connection that sends a larger request.</summary>
     private const int RequestBytesMax = 16 << 20;

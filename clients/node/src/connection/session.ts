@@ -14,7 +14,7 @@ import { Decoder, encode, type Init } from "./protobuf.js";
 import { keepRenewing } from "./rotation.js";
 import { exchange, isOverloaded, type Limits } from "./transport.js";
 
-const VERSION = 26;
+const VERSION = 27;
 /** How long a request is waited for or repeated after a failure. This allows for a restart of the server. */
 export const PATIENCE = 15_000;
 /** The interval of the server's heartbeats, unless its welcome names another. */

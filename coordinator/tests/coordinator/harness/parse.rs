@@ -27,11 +27,14 @@ pub fn request(words: &[&str]) -> Option<Request> {
         ["commit", transaction] => Request::Commit { id: id(transaction), votes: Votes::default() },
         ["commit", transaction, "prepared", names @ ..] => {
             let prepared = names.iter().map(|text| name(text)).collect();
-            Request::Commit { id: id(transaction), votes: Votes { prepared, joining: None } }
+            Request::Commit { id: id(transaction), votes: Votes { prepared, ..Votes::default() } }
         }
         ["commit", transaction, "joining", resource, kind] => {
             let joining = Some(resource_of(resource, kind));
-            Request::Commit { id: id(transaction), votes: Votes { prepared: Vec::new(), joining } }
+            Request::Commit {
+                id: id(transaction),
+                votes: Votes { prepared: Vec::new(), joining, send_rows: Vec::new() },
+            }
         }
         ["export", transaction, secret] => Request::Export { token: token(transaction, secret) },
         ["join", transaction, secret] => Request::Join { token: Some(token(transaction, secret)) },

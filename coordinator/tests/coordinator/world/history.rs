@@ -166,7 +166,7 @@ impl World {
         let client = &self.clients[index];
         let joining = client.last.as_ref().filter(|_| client.joins_late);
         let joining = joining.map(|name| self.databases[name].resource.clone());
-        Votes { prepared: client.prepared.clone(), joining }
+        Votes { prepared: client.prepared.clone(), joining, send_rows: Vec::new() }
     }
 
     fn report(&mut self, id: GlobalId, report: Report) -> Request {

@@ -7,7 +7,7 @@ use handfast_db::script::Instance;
 use handfast_db::{Driver, Secrets, Sessions};
 use handfast_protocol::{CallFailed, Identity, Outcome, Resource, ResourceRequest, ResourceResponse};
 
-use super::early::{inspect, show_presence};
+use super::early::{inspect, read_send_rows, show_presence};
 use super::engines::Engines;
 use super::failure::Failure;
 use super::instance_lock::InstanceLock;
@@ -79,6 +79,9 @@ impl MysqlDriver {
                 self.restores.check(session, resource).await?;
                 list_markers(session, resource, user).await
             }
+            ResourceRequest::ReadSendRows { rows } => {
+                Ok(ResourceResponse::Listed(read_send_rows(session, resource, &rows).await?))
+            }
             ResourceRequest::ClearMarkers { from, through } => {
                 clear_markers(session, resource, from, through).await?;
                 Ok(ResourceResponse::Done)
@@ -116,6 +119,7 @@ impl MysqlDriver {
             }
             ResourceRequest::Rollback { .. } => unsupported("rollback of a prepared branch"),
             ResourceRequest::Abort { .. } => unsupported("rollback with a cause"),
+            ResourceRequest::UndoSends { .. } => unsupported("undoing of sends"),
             ResourceRequest::Forget { .. } => unsupported("forget"),
         }
     }

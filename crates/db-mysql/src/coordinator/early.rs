@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use handfast_db::script::{Guard, ScriptFault, statements};
 use handfast_db::{AnchorSql, WithinCaller, WithinSql, copy_error, insert_marker, marker_states, presence_key};
-use handfast_protocol::{GlobalId, MarkerState, Resource};
+use handfast_protocol::{GlobalId, MarkerState, Resource, SendRows};
 use mysql_async::prelude::Queryable;
 
 use super::failure::Failure;
@@ -34,6 +34,7 @@ pub fn within_sql(resource: &Resource, id: GlobalId, caller: WithinCaller) -> Wi
         sql.opening.extend((!assignments.is_empty()).then(|| format!("SET {}", assignments.join(", "))));
         script::add_check_of_engines(&mut sql.opening, instance);
     }
+    sql.script.send = vec![script::insert_send_row(&tables, id)];
     sql.script.abort = statements([script::ABORT]);
     sql.opening.push(insert_marker((&tables.outcome, &tables.resource), resource, &gtrid, "", None));
     sql
@@ -80,9 +81,7 @@ pub async fn inspect(
     ids: &[GlobalId],
 ) -> Result<Vec<MarkerState>, Failure> {
     let select = Tables::of(resource).select_stored(ids);
-    // The level lasts for the next statement.
-    session.conn.query_drop("SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED").await?;
-    let open = read(session, &select).await?;
+    let open = read_uncommitted(session, &select).await?;
     let stored = read(session, &select).await?;
     let states = marker_states(ids, &open, &stored);
     // A replica or another database would lack the rows as well.
@@ -92,6 +91,26 @@ pub async fn inspect(
         show_presence(session, resource).await?;
     }
     Ok(states)
+}
+
+/// The rows of a prepared branch are uncommitted (P251).
+pub async fn read_send_rows(
+    session: &mut Session,
+    resource: &Resource,
+    rows: &[SendRows],
+) -> Result<Vec<GlobalId>, Failure> {
+    let select = Tables::of(resource).select_stored(&SendRows::keys(rows));
+    let found = match resource.kind.is_last_resource() {
+        true => read(session, &select).await?,
+        false => read_uncommitted(session, &select).await?,
+    };
+    Ok(found.into_iter().collect())
+}
+
+async fn read_uncommitted(session: &mut Session, select: &str) -> Result<BTreeSet<GlobalId>, Failure> {
+    // The level lasts for the next statement.
+    session.conn.query_drop("SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED").await?;
+    read(session, select).await
 }
 
 async fn read(session: &mut Session, select: &str) -> Result<BTreeSet<GlobalId>, Failure> {

@@ -8,7 +8,9 @@ use handfast_db::limits::{CALL_TIMEOUT, LOGIN_CHECKED_EVERY, SESSIONS_PER_RESOUR
 use handfast_db::{
     AttachVerdict, BranchStatus, CallError, Driver, Secrets, listed_rows, listing, marker_states, status_with_timeout,
 };
-use handfast_protocol::{CallFailed, GlobalId, Identity, MarkerState, Resource, ResourceRequest, ResourceResponse};
+use handfast_protocol::{
+    CallFailed, GlobalId, Identity, MarkerState, Resource, ResourceRequest, ResourceResponse, SendRows,
+};
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{Instant, timeout};
 
@@ -76,6 +78,9 @@ impl OdbcDriver {
                 let rows = session.rows(&sessions.sql.dialect.read, &listed_rows(user, key)).await?;
                 listing(rows.into_keys().collect(), attachment::read(session, user).await?, user)
             }
+            ResourceRequest::ReadSendRows { rows } => {
+                ResourceResponse::Listed(markers::committed(&session.read(&SendRows::keys(&rows)).await?).collect())
+            }
             ResourceRequest::ClearMarkers { from, through } => {
                 markers::clear(session, from, through).await?;
                 ResourceResponse::Done
@@ -101,6 +106,7 @@ impl OdbcDriver {
             | ResourceRequest::CommitMany { .. }
             | ResourceRequest::Rollback { .. }
             | ResourceRequest::Abort { .. }
+            | ResourceRequest::UndoSends { .. }
             | ResourceRequest::Forget { .. } => {
                 return Err(Failure::Unfit("an ODBC resource has no two-phase commit".to_owned()));
             }

@@ -4,8 +4,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use handfast_db::script::{Guard, Script};
+use handfast_db::script::{Guard, Script, send_row_digits};
 use handfast_db::{AnchorSql, WithinCaller, WithinSql, copy_error, insert_marker, marker_states, presence_key};
+use handfast_protocol::marker::COMMITTED;
 use handfast_protocol::{GlobalId, MarkerState, Resource};
 use tokio_postgres::types::Type;
 
@@ -37,7 +38,13 @@ pub fn within_sql(resource: &Resource, id: GlobalId, number: u32, caller: Within
     let ends_session = caller.guard().is_some_and(|guard| guard.ends_session);
     let opening = if anchor.is_some() { vec![insert] } else { vec![guard(&cursor, REFUSAL, ends_session), insert] };
     let closing = if anchor.is_some() { close_if_open(&cursor) } else { format!("CLOSE {cursor}") };
-    let script = Script { abort: abort(), ..Script::default() };
+    // The guard shows that the row is in the transaction that has the marker row (P250).
+    let send = vec![format!(
+        "INSERT INTO {} (gtrid, outcome) VALUES (pg_catalog.decode('{}', 'hex'), (SELECT '{COMMITTED}' WHERE EXISTS ({find})))",
+        tables.outcome,
+        send_row_digits(id)
+    )];
+    let script = Script { send, abort: abort(), ..Script::default() };
     WithinSql { opening, closing: vec![closing], probe: probe(resource, id), needs_closing: false, script }
 }
 
@@ -96,7 +103,7 @@ pub async fn uptime(session: &Session) -> Result<Option<Duration>, Failure> {
 }
 
 /// FNV-1a, without the sign bit. A later version must derive the same key for the markers of this one.
-fn lock_key(id: GlobalId) -> i64 {
+pub fn lock_key(id: GlobalId) -> i64 {
     let mix = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
     (id.to_bytes().into_iter().fold(0xcbf2_9ce4_8422_2325, mix) >> 1).cast_signed()
 }
@@ -117,11 +124,18 @@ pub async fn inspect(
     ids: &[GlobalId],
 ) -> Result<Vec<MarkerState>, Failure> {
     let open = find_open(session, ids).await?;
+    Ok(marker_states(ids, &open, &read_stored(session, resource, ids).await?))
+}
+
+pub async fn read_stored(
+    session: &Session,
+    resource: &Resource,
+    ids: &[GlobalId],
+) -> Result<BTreeSet<GlobalId>, Failure> {
     let gtrids: Vec<Vec<u8>> = ids.iter().map(|id| id.to_bytes().to_vec()).collect();
     // A prepared plan from a time when the table was empty would scan all of it.
     let read = Tables::of(resource).select_stored();
     let read = session.query_typed_one(&read, &[(&gtrids, Type::BYTEA_ARRAY)]).await?;
     expect_resource(resource, read.try_get::<_, Option<&str>>(1)?.and_then(read_resource_id))?;
-    let stored = read.try_get::<_, Vec<&[u8]>>(0)?.into_iter().filter_map(GlobalId::from_bytes).collect();
-    Ok(marker_states(ids, &open, &stored))
+    Ok(read.try_get::<_, Vec<&[u8]>>(0)?.into_iter().filter_map(GlobalId::from_bytes).collect())
 }

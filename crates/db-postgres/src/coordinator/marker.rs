@@ -11,12 +11,12 @@ use futures_util::TryFutureExt;
 use handfast_db::{Driver, Secrets, Sessions, fenced_outcomes};
 use handfast_protocol::marker::OUTCOME_TABLE;
 use handfast_protocol::{
-    CallFailed, GlobalId, Identity, MarkerState, Outcome, Resource, ResourceRequest, ResourceResponse,
+    CallFailed, GlobalId, Identity, MarkerState, Outcome, Resource, ResourceRequest, ResourceResponse, SendRows,
 };
 use tokio::sync::watch;
 use tokio_postgres::types::Type;
 
-use super::early::{find_open, inspect};
+use super::early::{find_open, inspect, read_stored};
 use super::failure::Failure;
 use super::instance_lock::InstanceLock;
 use super::session::{LockSession, Session, expect_flushed, expect_resource, expect_setting, read_resource_id};
@@ -77,6 +77,12 @@ impl PostgresMarker {
                 lease.give_back();
                 Ok(ResourceResponse::Inspected(states))
             }
+            ResourceRequest::ReadSendRows { rows } => {
+                let lease = self.sessions.take().await?;
+                let stored = read_stored(&lease.session, &self.resource, &SendRows::keys(&rows)).await?;
+                lease.give_back();
+                Ok(ResourceResponse::Listed(stored.into_iter().collect()))
+            }
             ResourceRequest::CheckMarkers(check) => {
                 let lease = self.sessions.take().await?;
                 let found = check_markers(&lease.session, &self.resource, &check).await?;
@@ -111,6 +117,7 @@ impl PostgresMarker {
             }
             ResourceRequest::Rollback { .. } => unsupported("rollback of a prepared branch"),
             ResourceRequest::Abort { .. } => unsupported("rollback with a cause"),
+            ResourceRequest::UndoSends { .. } => unsupported("undoing of sends"),
             ResourceRequest::Forget { .. } => unsupported("forget"),
         }
     }

@@ -12,6 +12,7 @@ mod installation;
 mod instance_lock;
 mod marker;
 mod repair;
+pub(crate) mod send_locks;
 mod session;
 mod shared;
 mod standbys;

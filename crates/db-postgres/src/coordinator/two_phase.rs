@@ -23,6 +23,7 @@ use tokio_postgres::types::{ToSql, Type};
 
 use super::failure::Failure;
 use super::instance_lock::InstanceLock;
+use super::send_locks;
 use super::session::Session;
 use super::shared::{check_markers, clear_markers, list_markers};
 use super::standbys::{Standbys, check_waits};
@@ -75,6 +76,12 @@ impl PostgresTwoPhase {
             ResourceRequest::Rollback { xid } | ResourceRequest::Abort { xid, .. } => {
                 self.finish(xid, Outcome::RolledBack).await
             }
+            ResourceRequest::ReadSendRows { rows } => {
+                let lease = self.sessions.take().await?;
+                let locks = lease.session.query_typed_one(send_locks::HELD, &[]).await?.try_get::<_, Vec<i64>>(0)?;
+                lease.give_back();
+                Ok(ResourceResponse::Listed(send_locks::found(&rows, &locks.into_iter().collect())))
+            }
             ResourceRequest::CheckMarkers(check) => {
                 let lease = self.sessions.take().await?;
                 let found = check_markers(&lease.session, &self.resource, &check).await?;
@@ -98,7 +105,7 @@ impl PostgresTwoPhase {
             | ResourceRequest::FenceAll { .. }
             | ResourceRequest::Inspect { .. }
             | ResourceRequest::Probe { .. } => Err(Failure::Unsupported { kind: self.resource.kind, request: "fence" }),
-            ResourceRequest::CommitMany { .. } => {
+            ResourceRequest::CommitMany { .. } | ResourceRequest::UndoSends { .. } => {
                 Err(Failure::Unsupported { kind: self.resource.kind, request: "commit of many branches" })
             }
             ResourceRequest::Forget { .. } => Err(Failure::Unsupported { kind: self.resource.kind, request: "forget" }),

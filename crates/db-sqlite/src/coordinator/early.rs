@@ -13,7 +13,7 @@ use super::database_file::DatabaseFile;
 use super::failure::Failure;
 use super::tables::SELECT_OUTCOME;
 use crate::limits::{WRITER_AWAITED_FOR, WRITER_POLLED_EVERY};
-use crate::script::{FORGET_CREATION, GUARD, NO_CHECKPOINTS, UNGUARD};
+use crate::script::{FORGET_CREATION, GUARD, NO_CHECKPOINTS, UNGUARD, insert_send_row};
 
 /// The prepare cannot tell whose write lock it meets, so the closing SQL fails if the marker is gone.
 pub fn within_sql(resource: &Resource, id: GlobalId, caller: WithinCaller) -> WithinSql {
@@ -21,7 +21,8 @@ pub fn within_sql(resource: &Resource, id: GlobalId, caller: WithinCaller) -> Wi
     let row = caller.anchor().map(|anchor| Anchor::row(anchor.token).to_gtrid());
     let find = row.map(|row| format!("SELECT 1 FROM {OUTCOME_TABLE} WHERE gtrid = X'{row}'"));
     let mut opening = vec![insert_marker((OUTCOME_TABLE, RESOURCE_TABLE), resource, &gtrid, "", find.as_deref())];
-    let mut script = Script { settings: statements([NO_CHECKPOINTS]), ..Script::default() };
+    let mut script =
+        Script { settings: statements([NO_CHECKPOINTS]), send: vec![insert_send_row(id)], ..Script::default() };
     if caller.guard().is_some() {
         script.settings.extend(statements([GUARD[0], FORGET_CREATION]));
         opening.extend(statements(GUARD));
@@ -97,7 +98,7 @@ fn is_locked(connection: &mut Connection) -> Result<bool, Failure> {
 }
 
 /// Reads all rows in one snapshot.
-fn read_stored(connection: &mut Connection, ids: &[GlobalId]) -> Result<BTreeSet<GlobalId>, Failure> {
+pub fn read_stored(connection: &mut Connection, ids: &[GlobalId]) -> Result<BTreeSet<GlobalId>, Failure> {
     let snapshot = connection.transaction()?;
     let mut select = snapshot.prepare_cached(SELECT_OUTCOME)?;
     let mut stored = BTreeSet::new();

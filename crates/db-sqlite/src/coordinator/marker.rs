@@ -10,7 +10,7 @@ use handfast_db::{
 };
 use handfast_protocol::marker::{COORDINATOR_TABLE, OUTCOME_TABLE};
 use handfast_protocol::{
-    CallFailed, GlobalId, Identity, MarkerCheck, Outcome, Resource, ResourceRequest, ResourceResponse,
+    CallFailed, GlobalId, Identity, MarkerCheck, Outcome, Resource, ResourceRequest, ResourceResponse, SendRows,
 };
 use rusqlite::{Connection, OptionalExtension, TransactionBehavior, params};
 use tokio::sync::Mutex;
@@ -18,7 +18,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
 
 use super::database_file::DatabaseFile;
-use super::early::inspect;
+use super::early::{inspect, read_stored};
 use super::failure::Failure;
 use super::network::check_local;
 use super::tables::{CLEAR, FENCE, SELECT_ATTACHMENT, WRITE_ATTACHMENT};
@@ -62,6 +62,14 @@ impl SqliteMarker {
                 })
                 .await
             }
+            ResourceRequest::ReadSendRows { rows } => {
+                self.work_on(&self.for_prompt_checks, move |file, resource| {
+                    file.check_resource(resource)?;
+                    let stored = read_stored(&mut file.connection, &SendRows::keys(&rows))?;
+                    Ok(ResourceResponse::Listed(stored.into_iter().collect()))
+                })
+                .await
+            }
             ResourceRequest::CheckMarkers(check) => {
                 self.work(move |file, resource| check_markers(file, resource, &check)).await
             }
@@ -92,6 +100,7 @@ impl SqliteMarker {
             }
             ResourceRequest::Rollback { .. } => unsupported("rollback of a prepared branch"),
             ResourceRequest::Abort { .. } => unsupported("rollback with a cause"),
+            ResourceRequest::UndoSends { .. } => unsupported("undoing of sends"),
             ResourceRequest::Forget { .. } => unsupported("forget"),
         }
     }

@@ -101,6 +101,8 @@ impl Participant {
             ResourceRequest::Forget { .. } => return Ok(ResourceResponse::Done),
             ResourceRequest::CommitMany { .. } => return Err(Failure::NoCommitMany),
             ResourceRequest::Fence { .. }
+            | ResourceRequest::ReadSendRows { .. }
+            | ResourceRequest::UndoSends { .. }
             | ResourceRequest::FenceAll { .. }
             | ResourceRequest::Inspect { .. }
             | ResourceRequest::Probe { .. }

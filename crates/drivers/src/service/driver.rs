@@ -1,5 +1,6 @@
 //! The driver for a gRPC service. All calls share one connection.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
@@ -69,14 +70,15 @@ impl Service {
             ResourceRequest::Rollback { xid } => self.over(|client| rollback(client, xid, None)).await,
             ResourceRequest::Abort { xid, cause } => self.over(|client| rollback(client, xid, Some(*cause))).await,
             ResourceRequest::Forget { xid } => self.over(|client| forget(client, xid)).await,
+            ResourceRequest::UndoSends { xid, rows } => self.over(|client| undo_sends(client, xid, rows)).await,
             ResourceRequest::Fence { .. }
             | ResourceRequest::FenceAll { .. }
             | ResourceRequest::Inspect { .. }
             | ResourceRequest::Probe { .. } => unsupported("fence"),
             ResourceRequest::ClearMarkers { .. } => unsupported("clearing of marker rows"),
-            ResourceRequest::CheckMarkers(_) | ResourceRequest::ListMarkers { .. } => {
-                unsupported("check of marker rows")
-            }
+            ResourceRequest::CheckMarkers(_)
+            | ResourceRequest::ListMarkers { .. }
+            | ResourceRequest::ReadSendRows { .. } => unsupported("check of marker rows"),
         }
     }
 
@@ -214,6 +216,14 @@ async fn rollback(mut client: Client, xid: Xid, cause: Option<AbortCause>) -> Re
         rollback_headers::set_cause(request.metadata_mut(), cause);
     }
     ended(client.rollback(request).await?.into_inner().heuristic)
+}
+
+/// Only a queue manager implements the call.
+async fn undo_sends(mut client: Client, xid: Xid, rows: BTreeSet<u32>) -> Result<ResourceResponse, Failure> {
+    match client.undo_sends(v1::UndoSendsRequest { xid: Some((&xid).into()), rows: Vec::from_iter(rows) }).await {
+        Err(status) if status.code() != tonic::Code::Unimplemented => Err(status.into()),
+        _ => Ok(ResourceResponse::Done),
+    }
 }
 
 async fn forget(mut client: Client, xid: Xid) -> Result<ResourceResponse, Failure> {

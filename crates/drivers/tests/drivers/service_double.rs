@@ -118,6 +118,10 @@ impl ResourceManager for Double {
         Ok(Response::new(v1::RecoverReply { xids }))
     }
 
+    async fn undo_sends(&self, _: Request<v1::UndoSendsRequest>) -> Result<Response<v1::UndoSendsReply>, Status> {
+        Err(Status::unimplemented(""))
+    }
+
     async fn forget(&self, request: Request<v1::ForgetRequest>) -> Result<Response<v1::ForgetReply>, Status> {
         self.memory().forgotten.extend(request.into_inner().xid);
         Ok(Response::new(v1::ForgetReply {}))

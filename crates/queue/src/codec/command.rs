@@ -159,6 +159,12 @@ pub(super) enum CommandRecord<'a> {
         message: KeyRecord,
         error: u64,
     },
+    UndoSends {
+        #[serde(borrow)]
+        xid: XidRecord<'a>,
+        stage: Option<u64>,
+        rows: Vec<u32>,
+    },
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -247,6 +253,11 @@ impl<'a> From<&'a Command> for CommandRecord<'a> {
                 R::StageBody { body: body.0, part: *part, bytes: Octets(bytes) }
             }
             Command::StageWork { stage, part, work } => R::StageWork { stage: stage.0, part: *part, work: work.into() },
+            Command::UndoSends { xid, stage, rows } => R::UndoSends {
+                xid: xid.into(),
+                stage: stage.map(|stage| stage.0),
+                rows: rows.iter().copied().collect(),
+            },
             Command::DiscardStaged { stage, ids } => {
                 R::DiscardStaged { stage: stage.0, ids: ids.iter().copied().map(IdRecord::from).collect() }
             }
@@ -328,6 +339,9 @@ impl CommandRecord<'_> {
             }
             R::StageWork { stage, part, work } => {
                 Command::StageWork { stage: StageId(stage), part, work: work.into_work(source)? }
+            }
+            R::UndoSends { xid, stage, rows } => {
+                Command::UndoSends { xid: xid.into_xid()?, stage: stage.map(StageId), rows: rows.into_iter().collect() }
             }
             R::DiscardStaged { stage, ids } => {
                 Command::DiscardStaged { stage: StageId(stage), ids: ids.into_iter().map(Into::into).collect() }

@@ -1,6 +1,8 @@
 //! Serialization of a message's optional properties as tag-value pairs. A new property needs only a new tag, not a new
 //! message format.
 
+use std::num::NonZeroU32;
+
 use handfast_protocol::{
     Acknowledge, DeadLetterReason, DeliveryOptions, ProducerName, QueueName, Timestamp, TransactionBoundary, UserId,
 };
@@ -14,7 +16,7 @@ use super::{Unreadable, read_form};
 use crate::remote::{Departure, LetterRoute, ReturnedLetter};
 use crate::replay::ReplayMark;
 use crate::topic::{Copied, RequestMark};
-use crate::{Actor, Grouping, MarkedQueue, More, OldPosition, Once, QueueId};
+use crate::{Actor, Grouping, MarkedQueue, More, OldPosition, Once, QueueId, SendRow};
 
 pub(super) type MorePairs = Vec<(u32, Vec<u8>)>;
 
@@ -58,6 +60,7 @@ const RANK: u32 = 40;
 const LEFT: u32 = 41;
 const SENT_BY: u32 = 44;
 const DUE_DATE: u32 = 48;
+const SEND_ROW: u32 = 49;
 
 pub(super) fn more_pairs(more: &More) -> MorePairs {
     let More {
@@ -87,6 +90,7 @@ pub(super) fn more_pairs(more: &More) -> MorePairs {
         addressee,
         undeliverable,
         once,
+        send_row,
         discards_sends_in,
         replayed,
         sent_by,
@@ -129,6 +133,7 @@ pub(super) fn more_pairs(more: &More) -> MorePairs {
     add(&mut pairs, RETURNED_BY, returned_by.map(|user| user.0).as_ref());
     add(&mut pairs, MARKED_QUEUE, marked_queue.map(|queue| (queue.id.0, queue.is_forwarded)).as_ref());
     add(&mut pairs, ONCE, once.as_ref().map(|once| (once.id.as_str(), once.digest)).as_ref());
+    add(&mut pairs, SEND_ROW, send_row.map(|row| if let SendRow::Number(it) = row { it.get() } else { 0 }).as_ref());
     add(&mut pairs, DISCARDS_SENDS_IN, discards_sends_in.map(|queue| queue.0).as_ref());
     if let Some(mark) = replayed {
         add(&mut pairs, REPLAYED, Some(&(&mark.transaction.to_bytes()[..], mark.queue.0, mark.number)));
@@ -224,6 +229,9 @@ pub(super) fn more_of(pairs: MorePairs) -> Result<Option<Box<More>>, Unreadable>
                 more.returned = Some(Box::new(ReturnedLetter { queue, reason, error, attempts, abandoned }));
             }
             ONCE => more.once = Some(Box::new(once_of(&value)?)),
+            SEND_ROW => {
+                more.send_row = Some(NonZeroU32::new(read_form(&value)?).map_or(SendRow::Undone, SendRow::Number))
+            }
             DISCARDS_SENDS_IN => more.discards_sends_in = Some(QueueId(read_form(&value)?)),
             REPLAYED => more.replayed = Some(Box::new(replay_mark_of(&value)?)),
             SENT_BY => more.sent_by = Some(sent_by_of(read_form(&value)?)),
@@ -328,6 +336,15 @@ mod tests {
         let more = More { replayed: Some(Box::new(mark)), ..More::default() };
         assert_eq!(more_pairs(&more), [(39, [&[40][..], &[7; 40], &[3, 9]].concat())]);
         assert_eq!(more_of(more_pairs(&more)), Ok(more.boxed()));
+    }
+
+    #[test]
+    fn the_stored_forms_of_a_send_row_stay() {
+        for (row, stored) in [(SendRow::Number(NonZeroU32::MIN), 1), (SendRow::Undone, 0)] {
+            let more = More { send_row: Some(row), ..More::default() };
+            assert_eq!(more_pairs(&more), [(49, vec![stored])]);
+            assert_eq!(more_of(more_pairs(&more)), Ok(more.boxed()));
+        }
     }
 
     #[test]

@@ -63,7 +63,7 @@ impl Manager {
             Continuation::PrepareBranch { branch, request } => self.branch_prepared(cx, branch, request, result),
             Continuation::PhaseTwo(phase_two) => self.phase_two_applied(cx, phase_two, result),
             Continuation::OrderedCommit(commit) => self.ordered_commit_applied(cx, *commit, result),
-            Continuation::Forget { request } => cx.respond(request, Ok(Response::Done)),
+            Continuation::Confirm { request } => cx.respond(request, Ok(Response::Done)),
             Continuation::Return { messages, reply, is_postponed } => {
                 let staying = if is_postponed { self.set_postponed_aside(cx, messages)? } else { messages };
                 self.attempt_counted(cx, &staying, reply, result);

@@ -2,6 +2,7 @@
 //! durable.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU32;
 
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{ConnectionId, MessageId, ProducerName, Timestamp, UserId, Xid};
@@ -82,6 +83,8 @@ pub(super) struct LiveBranch {
     pub sender: Option<Sender>,
     /// The branch's sends with idempotency keys (Q50). The staging budget bounds them.
     pub idempotent_sends: BTreeMap<ProducerName, EarlierSend>,
+    /// The send rows with which each of those keys was sent (P252).
+    pub idempotent_rows: BTreeSet<(ProducerName, Option<NonZeroU32>)>,
     /// For each committed message that the branch repeats, the id of its own, which the client does not know (Q80).
     pub repetitions: BTreeMap<MessageId, MessageId>,
     pub reserved_ids: Option<Box<ReservedIds>>,
@@ -150,6 +153,7 @@ impl LiveBranch {
             marks: ReplyMarks::default(),
             sender: None,
             idempotent_sends: BTreeMap::new(),
+            idempotent_rows: BTreeSet::new(),
             repetitions: BTreeMap::new(),
             reserved_ids: None,
             sent_by_others: BTreeSet::new(),
@@ -197,6 +201,10 @@ impl LiveBranch {
         self.sends_bytes -= bytes;
         self.charge -= bytes;
         discarded
+    }
+
+    pub fn undo_sends(&mut self, rows: &BTreeSet<u32>) {
+        OutgoingMessage::undo(&mut self.sends, rows);
     }
 
     pub fn add_receive(&mut self, key: MessageKey, by: ConnectionId) {

@@ -1,4 +1,5 @@
-//! Removes sends from an active branch, so that a client can follow its database's rollback to a savepoint (Q60).
+//! Removes the sends that a rollback to a savepoint has undone: by their ids at a client's request (Q60), or by their
+//! rows at a coordinator's (P251).
 
 use std::collections::BTreeSet;
 
@@ -9,7 +10,8 @@ use super::branch::send_bytes;
 use super::context::{Reply, StepContext};
 use super::in_flight::Continuation;
 use super::limits::REQUEST_MESSAGES_MAX;
-use super::{Manager, RequestRefused, Response};
+use super::{Action, Manager, RequestRefused, Response};
+use crate::limits::SEND_ROWS_LEVEL;
 use crate::{Body, Command};
 
 impl Manager {
@@ -45,5 +47,34 @@ impl Manager {
             self.in_flight.propose(cx.out, command, Continuation::Unstage { staged_charge: 0 });
         }
         Ok(Some(Response::Done))
+    }
+
+    /// The response waits for the log, because the commit may reach another leader.
+    pub(super) fn undo_prepared(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        caller: &Caller,
+        xid: Xid,
+        rows: BTreeSet<u32>,
+    ) -> Reply {
+        if cx.state.level() < SEND_ROWS_LEVEL || !cx.state.is_prepared(&xid) {
+            return Ok(Some(Response::Done));
+        }
+        let command = Command::UndoSends { xid, stage: None, rows };
+        self.in_flight.propose(cx.out, command, Continuation::Confirm { request: caller.request });
+        Ok(None)
+    }
+
+    /// Undoes sends of a local branch, which is active or prepared. Its commit follows in the same log.
+    pub fn undo_sends(&mut self, xid: Xid, rows: BTreeSet<u32>, out: &mut Vec<Action>) {
+        let stage = self.branches.active(&xid).ok().and_then(|(_, branch)| {
+            branch.undo_sends(&rows);
+            branch.stage()
+        });
+        self.in_flight.propose(
+            out,
+            Command::UndoSends { xid, stage, rows },
+            Continuation::Unstage { staged_charge: 0 },
+        );
     }
 }

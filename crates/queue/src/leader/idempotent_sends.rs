@@ -10,7 +10,7 @@ use super::send_digests::digests;
 use super::sends::{Additions, staged_bodies};
 use super::{Manager, NewBody, NewMessage, RequestRefused, Response};
 use crate::digest::Digest;
-use crate::limits::ORPHANS_LEVEL;
+use crate::limits::{ORPHANS_LEVEL, SEND_ROWS_LEVEL};
 use crate::state::EarlierSend;
 use crate::{Once, Refused};
 
@@ -21,10 +21,15 @@ impl Manager {
         caller: &Caller,
         xid: &Xid,
         id: ProducerName,
-        messages: Vec<NewMessage>,
+        mut messages: Vec<NewMessage>,
     ) -> Reply {
         let id = id.of(caller.user);
-        let is_own = self.branches.active(xid).is_ok_and(|(_, branch)| branch.idempotent_sends.contains_key(&id));
+        let row = messages.first().and_then(|first| first.send_row).filter(|_| cx.state.level() >= SEND_ROWS_LEVEL);
+        messages.iter_mut().for_each(|message| message.send_row = row);
+        // A savepoint may undo the earlier send, and not a repetition with another row (P252).
+        let is_own = self.branches.active(xid).is_ok_and(|(_, branch)| {
+            branch.idempotent_sends.contains_key(&id) && branch.idempotent_rows.contains(&(id.clone(), row))
+        });
         let (bodies, compared) =
             (staged_bodies(&messages), self.compare_with_earlier(cx, caller.connection, xid, id, &messages));
         let (once, earlier) = compared.inspect_err(|_| self.forget_bodies(cx, caller.connection, &bodies))?;
@@ -46,6 +51,7 @@ impl Manager {
             let (branch, digest) = (self.branches.active(xid)?.1, once.digest);
             branch.repetitions.extend(earlier.iter().flat_map(|it| it.ids.iter().copied().zip(ids.iter().copied())));
             let send = earlier.unwrap_or_else(|| EarlierSend { sent_at: cx.now, digest, ids: ids.clone(), due });
+            branch.idempotent_rows.insert((once.id.clone(), row));
             branch.idempotent_sends.insert(once.id, EarlierSend { digest, ..send });
         }
         Ok(repeated.or(Some(sent)))

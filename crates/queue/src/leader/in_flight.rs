@@ -69,8 +69,8 @@ pub(super) enum Continuation {
     },
     PhaseTwo(PhaseTwo),
     OrderedCommit(Box<OrderedCommit>),
-    /// A heuristic record is deleted.
-    Forget {
+    /// The command cannot be refused, and the response is `Done`.
+    Confirm {
         request: RequestId,
     },
     /// Counts the attempts of a rolled-back branch. The response is sent when its last command is applied.
@@ -179,7 +179,7 @@ impl Continuation {
             | Continuation::CommitBranch { request, .. }
             | Continuation::PrepareBranch { request, .. }
             | Continuation::PhaseTwo(PhaseTwo { request, .. })
-            | Continuation::Forget { request }
+            | Continuation::Confirm { request }
             | Continuation::Arrive { request, .. }
             | Continuation::RemoveMessage { request, .. }
             | Continuation::RejectSetAside { request, .. }

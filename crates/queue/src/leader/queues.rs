@@ -113,7 +113,7 @@ impl Manager {
     }
 
     pub(super) fn forget_senders(&mut self, cx: &mut StepContext<'_>, caller: &Caller) -> Reply {
-        self.in_flight.propose(cx.out, Command::ForgetSenders, Continuation::Forget { request: caller.request });
+        self.in_flight.propose(cx.out, Command::ForgetSenders, Continuation::Confirm { request: caller.request });
         Ok(None)
     }
 

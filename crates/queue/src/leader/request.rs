@@ -1,6 +1,8 @@
 //! The queue manager's requests and responses.
 
+use std::collections::BTreeSet;
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -327,6 +329,11 @@ pub enum Request {
     Forget {
         xid: Xid,
     },
+    /// Leaves the sends with these rows out of a prepared branch's commit (P251). Another branch is ignored.
+    UndoSends {
+        xid: Xid,
+        rows: BTreeSet<u32>,
+    },
     /// An operator's decision about a branch (P104). Without an `outcome`, its heuristic record is deleted. ->
     /// [`Response::Forced`] or [`Response::Done`]
     Resolve {
@@ -382,6 +389,8 @@ pub struct NewMessage {
     pub signature: SignatureCheck,
     /// `None` lets the leader assign an id.
     pub reserved_id: Option<MessageId>,
+    /// The number of its send row (P250). It has no effect outside of a transaction.
+    pub send_row: Option<NonZeroU32>,
 }
 
 /// When a scheduled message becomes receivable.

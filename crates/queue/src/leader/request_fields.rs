@@ -110,6 +110,7 @@ impl Request {
             | Request::Abort { .. }
             | Request::Recover { .. }
             | Request::Forget { .. }
+            | Request::UndoSends { .. }
             | Request::Resolve { .. }
             | Request::ShowDeadLetter { .. }
             | Request::ReturnDeadLetters { .. }
@@ -182,6 +183,7 @@ impl Request {
             | Request::Abort { .. }
             | Request::Recover { .. }
             | Request::Forget { .. }
+            | Request::UndoSends { .. }
             | Request::Resolve { .. }
             | Request::ShowDeadLetter { .. }
             | Request::ListGroups

@@ -21,8 +21,8 @@ use super::replies::SendKind;
 use super::send_digests::{Digests, digests};
 use super::{Deliver, Manager, NewBody, NewMessage, RequestRefused, Response, bodies};
 use crate::boundaries::mark_boundaries;
-use crate::limits::{DUE_DATES_LEVEL, INLINE_BODY_BYTES_MAX, PRODUCER_END_LEVEL};
-use crate::{Actor, Body, BodyId, Command, More, Once, OutgoingMessage, QueueId, QueueRecord, Refused};
+use crate::limits::{DUE_DATES_LEVEL, INLINE_BODY_BYTES_MAX, PRODUCER_END_LEVEL, SEND_ROWS_LEVEL};
+use crate::{Actor, Body, BodyId, Command, More, Once, OutgoingMessage, QueueId, QueueRecord, Refused, SendRow};
 
 /// The user, connection and branch that a send comes from.
 #[derive(Clone, Copy)]
@@ -224,7 +224,7 @@ impl Manager {
         let outgoing_load = self.validate_outgoing_load(id, &targets, &sizes)?;
         let staged = sizes.iter().map(|bytes| super::branch::staged_bytes(*bytes)).sum();
         self.charge(bytes, staged)?;
-        let outgoing = self.outgoing(cx, messages, targets, usize::MAX);
+        let outgoing = self.outgoing(cx, messages, targets, (usize::MAX, cx.state.level() >= SEND_ROWS_LEVEL));
         let mut outgoing = outgoing.inspect_err(|_| self.discharge(bytes, staged))?;
         self.take_capacity_in(caller.connection, id, &capacity);
         let ids = outgoing.messages.iter().map(|message| message.id).collect();
@@ -306,7 +306,7 @@ impl Manager {
         } else {
             Digests::default()
         };
-        let outgoing = self.outgoing(cx, messages, targets, REQUEST_INLINE_BYTES_MAX)?;
+        let outgoing = self.outgoing(cx, messages, targets, (REQUEST_INLINE_BYTES_MAX, false))?;
         self.take_capacity(caller.connection, &capacity);
         let Outgoing { messages: mut sends, bodies, staged_charge, expires } = outgoing;
         mark_boundaries(&mut sends);
@@ -352,7 +352,7 @@ impl Manager {
         cx: &mut StepContext<'_>,
         messages: Vec<NewMessage>,
         targets: Vec<Target>,
-        inline_max: usize,
+        (inline_max, keeps_rows): (usize, bool),
     ) -> Result<Outgoing, RequestRefused> {
         let (mut inline, mut charge) = (0, 0);
         // The id of a message, and whether its body must be stored out of line.
@@ -372,7 +372,7 @@ impl Manager {
         let mut outgoing = Outgoing { messages: sends, bodies: Vec::new(), staged_charge: charge, expires: None };
         // Messages are large, so they are not copied into the zipped pairs.
         let mut rest = targets.into_iter().zip(places);
-        for NewMessage { mut properties, body, deliver, order_key, options, may_reply, .. } in messages {
+        for NewMessage { mut properties, body, deliver, order_key, options, may_reply, send_row, .. } in messages {
             let (target, (id, is_out_of_line)) = rest.next().expect("both lists have an entry for each message");
             let Target { queue, time_to_be_received, acknowledge_queue, addressee, undeliverable } = target;
             properties.time_to_be_received = properties.time_to_be_received.or(time_to_be_received);
@@ -397,7 +397,8 @@ impl Manager {
             outgoing.expires = earlier(outgoing.expires, deliver_at.or(expires));
             let has_more =
                 deliver_at.is_some() || order_key.is_some() || options.is_some() || addressee.is_some() || may_reply;
-            let more = has_more.then(|| {
+            let send_row = send_row.filter(|_| keeps_rows).map(SendRow::Number);
+            let more = (has_more || send_row.is_some()).then(|| {
                 let options = options.map(|options| *options).unwrap_or_default();
                 let trace_queue = options.trace_to.as_ref().and_then(|name| Some(cx.state.queue_named(name)?.id));
                 Box::new(More {
@@ -410,6 +411,7 @@ impl Manager {
                     addressee,
                     undeliverable,
                     may_reply,
+                    send_row,
                     marked_queue: cx.state.queue_to_mark(&properties).filter(|_| may_reply),
                     ..More::default()
                 })

@@ -189,6 +189,7 @@ impl Manager {
             Request::Abort { xid, cause } => self.abort(cx, caller, &xid, cause),
             Request::Recover { of, after, limit } => Ok(Some(Manager::recover(cx, of, after.as_ref(), limit))),
             Request::Forget { xid } => self.forget(cx, caller, &xid),
+            Request::UndoSends { xid, rows } => self.undo_prepared(cx, caller, xid, rows),
             Request::Resolve { xid, outcome, force } => self.resolve(cx, caller, &xid, outcome, force),
 
             Request::ShowDeadLetter { id } => Manager::show_dead_letter(cx, id),

@@ -218,7 +218,7 @@ impl Manager {
             return Ok(Some(Response::Done));
         }
         let command = Command::Foreign(ForeignCommand::Forget { xid: xid.clone() });
-        self.propose_for(cx, xid, command, Continuation::Forget { request: caller.request })
+        self.propose_for(cx, xid, command, Continuation::Confirm { request: caller.request })
     }
 
     /// XA+ xa_recover: returns a page of the prepared and the forced branches in xid order, without those that belong

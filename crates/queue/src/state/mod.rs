@@ -55,6 +55,7 @@ mod reverse_scan;
 mod rings;
 mod runs;
 mod scheduled;
+mod send_rows;
 mod sent_rows;
 mod staging;
 mod subscriptions;
@@ -305,6 +306,7 @@ impl State {
             Command::Send { producer, sends } => self.apply_send(overlay, now, producer.as_ref(), sends),
             Command::StageBody { body, part, bytes } => Ok(self.apply_stage_body(overlay, body, part, &bytes)),
             Command::StageWork { stage, part, work } => Ok(self.apply_stage_work(overlay, stage, part, work)),
+            Command::UndoSends { xid, stage, rows } => self.apply_undo_sends(overlay, &xid, stage, &rows).map(Ok),
             Command::DiscardStaged { stage, ids } => self.apply_discard_staged(overlay, stage, ids).map(Ok),
             Command::Unstage { stages, bodies } => self.apply_unstage(overlay, &stages, &bodies).map(Ok),
             Command::Commit { xid, work, hold } => self.apply_commit(overlay, now, &xid, work, hold),
@@ -399,6 +401,7 @@ impl State {
             Command::Expire { .. }
             | Command::Unstage { .. }
             | Command::DiscardStaged { .. }
+            | Command::UndoSends { .. }
             | Command::Release { .. }
             | Command::Return { .. }
             | Command::ReturnDelayed { .. }

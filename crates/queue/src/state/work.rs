@@ -327,6 +327,7 @@ impl State {
         if !staged.is_empty() {
             sends = staged.into_iter().flat_map(|part| part.sends).chain(sends).collect();
         }
+        self.drop_undone(overlay, &mut sends);
         // A branch that moves a replayed message has not repeated its commit, and that can still follow.
         let compared = origin.own().filter(|_| sends.iter().all(|send| send.moved.is_none()));
         let repeated = match compared.and_then(|commit| Some((commit, commit.replays?))) {

@@ -183,6 +183,7 @@ mod tests {
             may_reply: false,
             signature: SignatureCheck::default(),
             reserved_id: None,
+            send_row: None,
         };
         let bytes = message.bytes();
         let xid = Xid { format_id: 1, gtrid: Gtrid::new("g").unwrap(), bqual: Bqual::new("b").unwrap() };

@@ -2,7 +2,9 @@
 //! 2.3). The service is stateless: it translates each call into a request to the state machine.
 
 use handfast_coordinator::Identity;
-use handfast_protocol::{BranchCommit, COMMITS_AT_ONCE_MAX, CoordinatorId, Incarnation, Outcome, PrepareVote, Xid};
+use handfast_protocol::{
+    BranchCommit, COMMITS_AT_ONCE_MAX, CoordinatorId, Incarnation, Outcome, PrepareVote, UNDONE_AT_ONCE_MAX, Xid,
+};
 use handfast_queue::leader;
 use handfast_queue::leader::RequestRefused;
 use handfast_state_machine::participant::{self, NoVote};
@@ -164,6 +166,20 @@ impl ResourceManager for Participant {
             Err(refusal) => vec![participant::committed_before(&refusal).ok_or_else(|| refused(&refusal))?],
         };
         Ok(tonic::Response::new(v1::CommitManyReply { results: results.into_iter().map(Into::into).collect() }))
+    }
+
+    async fn undo_sends(
+        &self,
+        request: tonic::Request<v1::UndoSendsRequest>,
+    ) -> Result<tonic::Response<v1::UndoSendsReply>, Status> {
+        let user = &principal(&request)?;
+        let v1::UndoSendsRequest { xid: branch, rows } = request.into_inner();
+        if rows.len() > UNDONE_AT_ONCE_MAX {
+            return Err(Status::invalid_argument(format!("a request has at most {UNDONE_AT_ONCE_MAX} rows")));
+        }
+        let undo = leader::Request::UndoSends { xid: xid(branch)?, rows: rows.into_iter().collect() };
+        self.request_queues(user, undo).await?.map_err(|refusal| refused(&refusal))?;
+        Ok(tonic::Response::new(v1::UndoSendsReply {}))
     }
 
     async fn rollback(

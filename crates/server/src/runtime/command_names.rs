@@ -51,6 +51,7 @@ fn of_queue(command: &queue::Command) -> &'static str {
         Command::StageBody { .. } => "stage-body",
         Command::StageWork { .. } => "stage-work",
         Command::Unstage { .. } | Command::DiscardStaged { .. } => "unstage",
+        Command::UndoSends { .. } => "undo-sends",
         Command::Commit { .. } => "commit",
         Command::Prepare { .. } => "prepare",
         Command::CommitPrepared { .. } => "commit-prepared",

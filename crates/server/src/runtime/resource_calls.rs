@@ -115,6 +115,8 @@ fn name_of(request: &ResourceRequest) -> &'static str {
         ResourceRequest::ListMarkers { .. } => "list-markers",
         ResourceRequest::ClearMarkers { .. } => "clear-markers",
         ResourceRequest::CheckMarkers(_) => "check-markers",
+        ResourceRequest::ReadSendRows { .. } => "read-send-rows",
+        ResourceRequest::UndoSends { .. } => "undo-sends",
         ResourceRequest::Forget { .. } => "forget",
     }
 }

@@ -198,6 +198,7 @@ fn of_queues(context: StepContext<'_>, request: &leader::Request) -> Result<Opti
         | Request::Rollback { .. }
         | Request::Recover { .. }
         | Request::Forget { .. }
+        | Request::UndoSends { .. }
         | Request::CommitMany { .. }
         | Request::Abort { .. }
         | Request::ShowDeadLetter { .. }

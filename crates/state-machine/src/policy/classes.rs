@@ -268,7 +268,7 @@ fn queue_row(request: &leader::Request) -> Row {
         Request::Rollback { .. } => (Durable, Free, Small, NoBodies, AnyCall, Queues),
         Request::Abort { .. } => (Durable, Free, Small, NoBodies, AnyCall, Queues),
         Request::Recover { .. } => (Effect::None, Free, List, NoBodies, AnyCall, Queues),
-        Request::Forget { .. } => (Durable, Free, Small, NoBodies, AnyCall, Queues),
+        Request::Forget { .. } | Request::UndoSends { .. } => (Durable, Free, Small, NoBodies, AnyCall, Queues),
         Request::Resolve { .. } => (Durable, Free, Small, NoBodies, AnyCall, Queues),
 
         Request::ShowDeadLetter { .. } => (Effect::None, Free, List, Shown, AnyCall, Queues),

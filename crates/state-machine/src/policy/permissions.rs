@@ -330,6 +330,7 @@ fn queue_permissions(request: &leader::Request) -> Requirements<'_> {
         Request::Prepare { xid }
         | Request::Abort { xid, .. }
         | Request::Commit { xid, .. }
+        | Request::UndoSends { xid, .. }
         | Request::Forget { xid } => own(Ownership::End { xid, rolls_back: false }),
         Request::CommitMany { commits } => own(Ownership::EndAll(commits)),
         Request::Rollback { xid, .. } => own(Ownership::End { xid, rolls_back: true }),

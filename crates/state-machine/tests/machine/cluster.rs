@@ -134,7 +134,7 @@ fn p80_damage_is_reported_only_after_it_is_applied() {
         world.add(resource("ledger", ResourceKind::PostgresTwoPhase));
         let id = world.begin();
         world.enlist(id, "ledger");
-        let votes = Votes { prepared: vec![ResourceName::new("ledger").unwrap()], joining: None };
+        let votes = Votes { prepared: vec![ResourceName::new("ledger").unwrap()], ..Votes::default() };
         world.coordinator(coordinator::Request::Commit { id, votes }).unwrap();
         let hazard = Ok(ResourceResponse::Heuristic(Heuristic::Hazard));
         world.told_unsettled(|request| matches!(request, ResourceRequest::Commit { .. }), hazard);

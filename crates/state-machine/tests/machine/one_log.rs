@@ -17,7 +17,7 @@ fn committed() -> Response {
 
 fn commit(id: GlobalId, prepared: &[&str]) -> Request {
     let prepared = prepared.iter().map(|name| ResourceName::new(*name).unwrap()).collect();
-    Request::Commit { id, votes: Votes { prepared, joining: None } }
+    Request::Commit { id, votes: Votes { prepared, ..Votes::default() } }
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Runs sqlx against the table of events in the guide to frameworks, and judges by rows and messages.
 
+use std::pin::Pin;
 use std::time::Duration;
 
 use handfast_admin::prelude::*;
@@ -7,7 +8,8 @@ use handfast_admin::{ConnectionFilter, TransactionFilter};
 use handfast_client::worker::HandlerError;
 use handfast_client::{CommitOutcome, Fate, Handfast, Message, PeekOptions, Transaction};
 use handfast_temp_postgres::{Options, PostgresServer};
-use sqlx::{Connection, Executor, PgConnection, PgPool};
+use sqlx::postgres::PgQueryResult;
+use sqlx::{AssertSqlSafe, Connection, Executor, PgConnection, PgPool};
 use tokio::time::{sleep, timeout};
 
 use self::Step::*;
@@ -23,8 +25,8 @@ enum Step {
     Within(&'static [Step]),
     /// Like `Within`, but ignores the error.
     TryWithin(&'static [Step]),
-    WithinOnPool(&'static [Step]),
-    WithinWithoutSql(&'static [Step]),
+    WithinOnPool,
+    WithinWithoutSql,
     /// Inserts a row and sends a shipment.
     Book,
     Fail,
@@ -52,21 +54,25 @@ const EVENTS: &[(&[Step], Option<&str>, &str)] = &[
     (&[Commit(&[Within(&[Book, Restart])])], LOST, RETURNED),
     (&[Commit(&[Within(&[Book]), Restart])], None, DONE),
     (&[Undo(&[Within(&[Book]), Restart])], ROLLED_BACK, RETURNED),
-    (&[Commit(&[WithinOnPool(&[Book])])], GUARD, RETURNED),
+    (&[Commit(&[WithinOnPool])], GUARD, RETURNED),
     (&[Commit(&[Within(&[Book, Sql("commit")])])], GUARD, RETURNED),
     (&[Commit(&[Within(&[Book, Fail])])], Some("sold out"), RETURNED),
     (&[Commit(&[TryWithin(&[Book, Fail])])], GUARD, RETURNED),
     (&[Commit(&[Within(&[Book, Sql("rollback"), INSERT])])], ABSENT, "rows: other, dead-letter: lamp"),
-    (&[Commit(&[WithinWithoutSql(&[Book])])], ABSENT, "dead-letter: lamp"),
+    (&[Commit(&[WithinWithoutSql])], ABSENT, "dead-letter: lamp"),
     (&[Undo(&[SendOnClient]), Commit(&[SendOnClient])], None, "shipments: client"),
     (&[Undo(WORK), Commit(WORK)], Some("within was called twice"), RETURNED),
     (&[Commit(&[INSERT, Undo(WORK)])], ROLLED_BACK, "rows: other, orders: lamp"),
-    (&[Commit(&[Within(&[INSERT, Undo(&[Book, SendOnClient])])])], None, "rows: other, shipments: lamp"),
+    (&[Commit(&[Within(&[INSERT, Undo(&[Book, SendOnClient])])])], None, "rows: other"),
 ];
 
 const QUEUES: [&str; 3] = ["orders", "shipments", "dead-letter"];
 
 type Fallible<T = ()> = Result<T, HandlerError>;
+
+fn execute<'a>(db: &'a mut PgConnection, sql: &'a str) -> Pin<Box<dyn Future<Output = sqlx::Result<PgQueryResult>> + Send + 'a>> {
+    db.execute(AssertSqlSafe(sql))
+}
 
 struct Shop {
     server: Server,
@@ -91,23 +97,23 @@ impl Shop {
                     Box::pin(self.take(steps, tx, &mut db)).await?;
                     if matches!(step, Commit(_)) { db.commit().await? } else { db.rollback().await? }
                 }
+                // The steps need both transactions at once, so they call the two parts of `within`.
                 Within(steps) => {
-                    let work = async |tx: &mut _, db: &mut _| Box::pin(self.take(steps, tx, db)).await;
-                    tx.within("shop", &mut *db, |db, sql| db.execute(sqlx::AssertSqlSafe(sql)), work).await?
+                    tx.open_within("shop", &mut *db, execute).await?;
+                    Box::pin(self.take(steps, tx, db)).await?;
+                    tx.prepare(&mut *db, execute).await?;
                 }
                 TryWithin(steps) => _ = Box::pin(self.take(&[Within(steps)], tx, db)).await,
-                WithinOnPool(steps) => {
-                    let mut pool = self.pool.clone();
-                    let work = async |tx: &mut _, _: &mut _| Box::pin(self.take(steps, tx, db)).await;
-                    tx.within("shop", &mut pool, |pool, sql| pool.execute(sqlx::AssertSqlSafe(sql)), work).await?
+                WithinOnPool => {
+                    tx.within("shop", &mut self.pool, |pool, sql| pool.execute(AssertSqlSafe(sql)), async |_| Ok(())).await?
                 }
-                WithinWithoutSql(steps) => {
-                    let work = async |tx: &mut _, db: &mut _| Box::pin(self.take(steps, tx, db)).await;
-                    tx.within("shop", db, |_, _| Box::pin(async { std::io::Result::Ok(()) }), work).await?
+                WithinWithoutSql => {
+                    tx.within("shop", db, |_, _| Box::pin(async { std::io::Result::Ok(()) }), async |_| Ok(())).await?
                 }
                 Book => {
                     sqlx::query("insert into booking (body) values ($1)").bind("lamp").execute(&mut *db).await?;
                     tx.send("shipments", Message::text("lamp")).await?;
+                    tx.write_within_rows(&mut *db, execute).await?;
                 }
                 Fail => return Err("sold out".into()),
                 SendOnClient => send_within(&self.handfast, db, "client").await?,

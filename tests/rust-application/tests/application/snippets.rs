@@ -20,8 +20,8 @@ async fn transactions_and_workers() -> HandlerResult {
         "shop",
         &mut *db,
         |db, sql| db.execute(AssertSqlSafe(sql)),
-        async |tx, db| {
-            sqlx::query("insert into booking (body) values ('ordered')").execute(db).await?;
+        async |tx| {
+            sqlx::query("insert into booking (body) values ('ordered')").execute(tx.db().await?).await?;
             Ok(tx.send("orders", Message::text("desk")).await?)
         },
     )

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use handfast_client::worker::{Handler, HandlerResult, Worker};
 use handfast_client::{
-    Handfast, Message, NewResource, QueueSettings, Received, ResourceKind, Transaction, WithinError,
+    Handfast, Message, NewResource, QueueSettings, Received, ResourceKind, Transaction, WithinError, WithinScope,
 };
 use handfast_temp_postgres::{Options, PostgresServer};
 use sqlx::{Executor, PgConnection, PgPool};
@@ -20,8 +20,8 @@ async fn book(handfast: Handfast, pool: PgPool) -> Result<(), Box<dyn Error + Se
         "shop",
         &mut *db,
         |db, sql| db.execute(sqlx::AssertSqlSafe(sql)),
-        async |tx, db| {
-            sqlx::query("insert into booking (body) values ($1)").bind(&order).execute(db).await?;
+        async |tx| {
+            sqlx::query("insert into booking (body) values ($1)").bind(&order).execute(tx.db().await?).await?;
             Ok(tx.send("shipments", Message::text(&order)).await?)
         },
     )
@@ -32,7 +32,7 @@ async fn book(handfast: Handfast, pool: PgPool) -> Result<(), Box<dyn Error + Se
 }
 
 pub async fn send_within(handfast: &Handfast, db: &mut PgConnection, text: &str) -> Result<(), WithinError> {
-    let send = async |tx: &mut Transaction, _: &mut _| Ok(tx.send("shipments", Message::text(text)).await.map(drop)?);
+    let send = async |tx: &mut WithinScope<'_, _>| Ok(tx.send("shipments", Message::text(text)).await.map(drop)?);
     handfast.within("shop", db, |db, sql| db.execute(sqlx::AssertSqlSafe(sql)), send).await
 }
 

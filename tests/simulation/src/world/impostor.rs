@@ -21,7 +21,7 @@ impl World {
         let Some(id) = self.slots[client.0].client.open_attempt().map(|attempt| attempt.id) else { return };
         let is_two_phase = self.plan.scenario.commit_mode.database() == Some(ResourceKind::PostgresTwoPhase);
         let prepared = if is_two_phase { vec![names::ledger()] } else { Vec::new() };
-        let commit = coordinator::Request::Commit { id, votes: Votes { prepared, joining: None } };
+        let commit = coordinator::Request::Commit { id, votes: Votes { prepared, ..Votes::default() } };
         let claims = (report == Report::Committed).then_some(commit);
         for req in claims.into_iter().chain([coordinator::Request::Report { id, report }]) {
             self.impostor_sends(self.coordinator(), Request::Coordinator(req));

@@ -20,6 +20,7 @@ pub fn new_message(queue: QueueName, body: impl Into<Bytes>) -> NewMessage {
         may_reply: false,
         signature: Default::default(),
         reserved_id: None,
+        send_row: None,
     }
 }
 

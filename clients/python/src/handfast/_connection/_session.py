@@ -49,7 +49,7 @@ A = TypeVar("A", bound=wire.Answer)
 # The kind of answer that a request expects, or several, as for `isinstance`.
 Kinds = type[A] | tuple[type[A], ...]
 
-VERSION = 26
+VERSION = 27
 CLIENT = "handfast-python 0.1.4"
 
 REFUSALS: dict[int, type[Refused]] = {QUEUE_NOT_FOUND: QueueNotFound, QUEUE_FULL: QueueFull}

@@ -68,8 +68,8 @@ async fn execute(tx: &mut Transaction, is_within: bool, sql: &str) -> HandlerRes
 /// A function of a web application, which knows nothing of the handler.
 async fn book_beside(queue: &str, body: &str) -> HandlerResult {
     let (hf, mut db) = (Handfast::connect(&var("HANDFAST_SERVER")?).await?, Unpooled.begin().await?);
-    let book = async |tx: &mut Transaction, db: &mut Connection| {
-        db.execute(&format!("insert into booking (body) values ('{body}')")).await?;
+    let book = async |tx: &mut handfast_client::WithinScope<'_, Connection>| {
+        tx.db().await?.execute(&format!("insert into booking (body) values ('{body}')")).await?;
         Ok(tx.send(queue, Message::text(body)).await?)
     };
     hf.within(&var("WORKER_RESOURCE")?, &mut db, |db, sql| Box::pin(db.execute(sql)), book).await?;

@@ -97,6 +97,7 @@ impl Consumer {
                 may_reply: false,
                 signature: Default::default(),
                 reserved_id: None,
+                send_row: None,
             };
             self.request(Request::Send { xid: None, producer: None, messages: vec![message] });
         }

@@ -476,6 +476,7 @@ fn new_message(words: &[&str]) -> NewMessage {
         may_reply: false,
         signature: Default::default(),
         reserved_id: None,
+        send_row: None,
     }
 }
 

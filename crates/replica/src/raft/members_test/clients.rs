@@ -170,6 +170,7 @@ fn request_of(step: &Step) -> Request {
             may_reply: false,
             signature: Default::default(),
             reserved_id: None,
+            send_row: None,
         };
         leader::Request::Send { xid, producer: None, messages: vec![message] }
     };

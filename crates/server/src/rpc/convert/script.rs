@@ -92,14 +92,28 @@ fn within_sql_for(within: &Within, caller: WithinCaller) -> WithinSql {
 }
 
 fn encode(script: Script, instance: Instance) -> Box<v1::Script> {
-    let Script { settings, begin, open, mark, close, commit, undo, roll_back, abort, find_mark, require_idle, is_xa } =
-        script;
+    let Script {
+        settings,
+        begin,
+        open,
+        mark,
+        send,
+        close,
+        commit,
+        undo,
+        roll_back,
+        abort,
+        find_mark,
+        require_idle,
+        is_xa,
+    } = script;
     let (xa, statement_bytes_max) = (is_xa, instance.statement_bytes_max);
     Box::new(v1::Script {
         settings,
         begin,
         open,
         mark,
+        send,
         close,
         commit,
         undo,

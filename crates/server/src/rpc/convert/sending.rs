@@ -109,6 +109,7 @@ fn new_message(mut wire: v1::NewMessage) -> Result<NewMessage, Malformed> {
     let order_key = take_order_key(&mut wire);
     let options = decode_options(wire.options.take())?;
     let reserved_id = (!wire.reserved_id.is_empty()).then(|| wire.reserved_id.parse()).transpose()?;
+    let send_row = std::num::NonZeroU32::new(wire.send_row);
     let (properties, body) = content_of(wire)?;
     Ok(NewMessage {
         queue,
@@ -120,6 +121,7 @@ fn new_message(mut wire: v1::NewMessage) -> Result<NewMessage, Malformed> {
         may_reply: false,
         signature: Default::default(),
         reserved_id,
+        send_row,
     })
 }
 

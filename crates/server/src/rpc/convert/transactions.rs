@@ -1,10 +1,11 @@
 //! Transactions of the coordinator: their requests, responses and refusal codes.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use handfast_coordinator::{self as coordinator, EarlyMarker, KnownOutcome, Token, TransactionState, Votes};
 use handfast_drivers::{AnchorSql, databases};
-use handfast_protocol::marker::Anchor;
+use handfast_protocol::marker::{Anchor, SEND_ROWS_MAX};
 use handfast_protocol::{GlobalId, Heuristic, Outcome, Resource, ResourceName, RollbackReason, Timestamp};
 use handfast_state_machine::Request;
 use handfast_tls::sha256;
@@ -64,7 +65,8 @@ pub fn finish(wire: v1::FinishDependent) -> Result<coordinator::Request, Malform
 }
 
 pub fn commit(wire: v1::Commit) -> Result<Request, Malformed> {
-    let (id, votes) = (wire.gtrid.parse()?, votes(wire.prepared, wire.joining)?);
+    let send_rows = wire.send_rows.into_iter().map(send_rows).collect::<Result<_, _>>()?;
+    let (id, votes) = (wire.gtrid.parse()?, Votes { send_rows, ..votes(wire.prepared, wire.joining)? });
     if wire.messages.is_empty() {
         return Ok(Request::Coordinator(coordinator::Request::Commit { id, votes }));
     }
@@ -73,7 +75,14 @@ pub fn commit(wire: v1::Commit) -> Result<Request, Malformed> {
 
 fn votes(prepared: Vec<String>, joining: Option<v1::Resource>) -> Result<Votes, Malformed> {
     let prepared = prepared.into_iter().map(ResourceName::new).collect::<Result<_, _>>()?;
-    Ok(Votes { prepared, joining: joining.map(TryInto::try_into).transpose()? })
+    Ok(Votes { prepared, joining: joining.map(TryInto::try_into).transpose()?, send_rows: Vec::new() })
+}
+
+fn send_rows(v1::SendRows { resource, first, last }: v1::SendRows) -> Result<(ResourceName, Range<u32>), Malformed> {
+    if first == 0 || first > last || last > SEND_ROWS_MAX {
+        return Err(Malformed::SendRows(first, last));
+    }
+    Ok((ResourceName::new(resource)?, first..last + 1))
 }
 
 pub fn report_outcome(wire: &v1::ReportOutcome) -> Result<Request, Malformed> {

@@ -19,7 +19,7 @@ import java.util.regex.Pattern;
 
 /** A session with the server, on a connection of its own. One caller at a time uses it. */
 final class Session {
-    static final int VERSION = 26;
+    static final int VERSION = 27;
     /** How long a request that the server answers at once may take. */
     static final long ANSWERED_WITHIN = 60_000;
     /** How long a request is waited for or repeated after a failure. This allows for a restart of the server. */
