@@ -24,7 +24,9 @@ def told(order: Json, **by: str) -> Json:
 
 
 def book(tx: Transaction, order: Json, db: Any, sign: str, witness: Witness) -> None:
-    for sql in tx.post("enlist?resource=ledger")["sql"]:
+    enlisted = tx.post("enlist?resource=ledger")
+    tx.execute, tx.send_sql = lambda sql: run(db, sql), enlisted["send"]
+    for sql in enlisted["sql"]:
         run(db, sql)
     row, given = {"key": order["correlation_id"], "by": tx.id}, json.loads(order["body"])
     witness.tell("invoke", "write", tx.id, resource="ledger", row=row)
@@ -33,7 +35,7 @@ def book(tx: Transaction, order: Json, db: Any, sign: str, witness: Witness) -> 
     run(db, f"insert into {TEST['orders']} (id, amount) {values}", [given["id"], given.get("amount")])
     witness.tell("ok", "write", tx.id, resource="ledger", row=row)
     witness.tell("invoke", "send", tx.id, queue="shipments", message=told(order, by=tx.id))
-    path, body = f"/transactions/{tx.id}/messages?queue=shipments", order["body"].encode()
+    path, body = f"/transactions/{tx.id}/messages?queue=shipments&{tx.write_row()}", order["body"].encode()
     tx.server.request("POST", path, body, Handfast_Correlation_Id=row["key"], Handfast_Header=f"{SENT_BY}={tx.id}")
     witness.tell("ok", "send", tx.id, queue="shipments", message=told(order, by=tx.id))
 

@@ -68,10 +68,21 @@ class Transaction:
     execute: Callable[[str], None] = lambda _: None
     probe: str = ""
     outage_errors: list[str] = dataclasses.field(default_factory=list)
+    send_sql: list[str] = dataclasses.field(default_factory=list)
     receives: int = 0
+    rows: int = 0
 
-    def post(self, path: str, body: bytes | None = None) -> Any:
-        return self.server.request("POST", f"/transactions/{self.id}/{path}", body)[0]
+    def post(self, path: str, body: bytes | None = None, **headers: str) -> Any:
+        return self.server.request("POST", f"/transactions/{self.id}/{path}", body, **headers)[0]
+
+    def write_row(self) -> str:
+        """Precedes a send, and returns its parameter. After an error the program makes no send."""
+        if not self.send_sql:
+            return ""
+        self.rows += 1
+        for sql in self.send_sql:
+            self.execute(sql.replace("{row}", f"{self.rows:08x}"))
+        return f"row={self.rows}"
 
     def prepare(self) -> None:
         try:
@@ -186,8 +197,13 @@ class Commands:
         return {"messages": [{**found, "body": b64encode(found["body"].encode()).decode()}] if found else []}
 
     def send(self, tx: Transaction, command: Json) -> Json:
-        [message] = command["messages"]
-        return {"ids": tx.post(f"messages?queue={command['queue']}", b64decode(message["body"]))["ids"]}
+        body = json.dumps([{**each, "body": b64decode(each["body"]).decode()} for each in command["messages"]]).encode()
+        once = {"Idempotency_Key": command["once"]} if "once" in command else {}
+        path = f"messages?queue={command['queue']}&{tx.write_row()}"
+        return {"ids": tx.post(path, body, Content_Type="application/vnd.handfast+json", **once)["ids"]}
+
+    def reply(self, tx: Transaction, command: Json) -> None:
+        tx.post(f"reply?{tx.write_row()}", b64decode(command["messages"][0]["body"]))
 
     def enter(self, target: Server | Transaction, command: Json) -> None:
         if isinstance(target, Server):
@@ -200,7 +216,7 @@ class Commands:
         except ProgramError as error:
             error.is_retryable = error.kind == "rolled-back"
             raise
-        tx.probe, tx.outage_errors = enlisted["probe"], enlisted["outage_errors"]
+        tx.probe, tx.outage_errors, tx.send_sql = enlisted["probe"], enlisted["outage_errors"], enlisted["send"]
         for sql in enlisted.get("settings", []):
             with contextlib.suppress(ProgramError):
                 tx.execute(sql)

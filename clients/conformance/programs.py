@@ -119,11 +119,10 @@ def violation(program: Program, is_postgres: bool, events: list[Event], result: 
     """Returns the guarantee that one delivery has broken, if any."""
     if program.has("join") and not events[0].has_worked and not program.has(*SLOW):
         return "the join has failed, so the program has tested nothing"
-    sends = [event for event in events if event.action == "send"]
     if result.fate == "consumed":
-        if lost := [row for row in _kept_rows(events) if row not in result.rows]:
+        if lost := [row for row in _kept("write", events) if row not in result.rows]:
             return f"the message is consumed without its rows {lost}"
-        if result.sent != [event.body for event in sends if event.has_worked]:
+        if result.sent != _kept("send", events):
             return f"the message is consumed, but the sends differ: {result.sent}"
     elif result.sent:
         return f"the message is {result.fate}, but {result.sent} is sent"
@@ -134,9 +133,9 @@ def violation(program: Program, is_postgres: bool, events: list[Event], result: 
     return None
 
 
-def _kept_rows(events: list[Event]) -> list[str]:
-    """The rows that the program has written for the message, and has not undone with a savepoint."""
-    rows: list[str] = []
+def _kept(kind: str, events: list[Event]) -> list[str]:
+    """The bodies of each "write" or each "send" for the message that no savepoint has undone."""
+    bodies: list[str] = []
     at_savepoint = 0
     is_prepared = False
     for action, body, has_worked, _ in events:
@@ -144,13 +143,13 @@ def _kept_rows(events: list[Event]) -> list[str]:
             break
         if has_worked:
             is_prepared |= action == "leave"
-            if action == "write":
-                rows.append(body)
+            if action == kind:
+                bodies.append(body)
             elif action == "savepoint":
-                at_savepoint = len(rows)
+                at_savepoint = len(bodies)
             elif action == "roll back to savepoint":
-                del rows[at_savepoint:]
-    return rows
+                del bodies[at_savepoint:]
+    return bodies
 
 
 def _repeatable_rows(program: Program, is_postgres: bool, events: list[Event]) -> set[str]:

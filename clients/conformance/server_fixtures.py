@@ -92,7 +92,10 @@ def registered(
                 db.execute(f"create database {address}")
                 port = db.info.port
         database = Database(name, kind, port, address)
-        server.add(name, "--database", database.url(), *(["--two-phase"] if database.is_two_phase else []))
+        if kind == "odbc":
+            server.add_over_odbc(name, database.data_source(), "--commits-are-durable")
+        else:
+            server.add(name, "--database", database.url(), *(["--two-phase"] if database.is_two_phase else []))
         return database
 
     return register

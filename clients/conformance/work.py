@@ -21,7 +21,8 @@ if os.environ.get("HANDFAST_MYSQL"):
     CAPABILITY_OF_KIND["mysql-two-phase"] = "mysql"
 # The kinds that can join. Only `within` can use an ODBC resource.
 KINDS = tuple(CAPABILITY_OF_KIND)
-CAPABILITY_OF_KIND["virtuoso"] = "virtuoso"
+# "odbc" is a PostgreSQL that the server reaches over ODBC.
+CAPABILITY_OF_KIND |= {"virtuoso": "virtuoso", "odbc": "virtuoso"}
 
 Databases = Callable[..., Database]
 Queues = Callable[..., Queue]
@@ -97,6 +98,32 @@ class Framework:
         tx = self.enter_client(hf)
         tx.send(queue, body)
         tx.call("leave")
+
+
+class Unit:
+    """The work of a transaction at a database, which begins at once in the mode "join" or "within"."""
+
+    def __init__(self, tx: Handle, database: Database, mode: str) -> None:
+        self.tx, self._db = tx, (Connection if mode == "join" else Framework)(tx.driver, database)
+        if isinstance(self._db, Connection):
+            self._db.join(tx)
+        else:
+            self._db.run("begin")
+            self._db.enter(tx)
+
+    def run(self, *statements: str) -> None:
+        for sql in statements:
+            (self._db.start_execute(self.tx, sql) if isinstance(self._db, Connection) else self._db.start(sql)).result()
+
+    def commit_database(self) -> None:
+        """Takes the framework's part of the commit, if there is a framework."""
+        if isinstance(self._db, Framework):
+            self.tx.call("leave")
+            self._db.run("commit")
+
+    def commit(self) -> None:
+        self.commit_database()
+        self.tx.commit()
 
 
 class Fault:

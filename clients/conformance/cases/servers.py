@@ -9,7 +9,7 @@ from private_servers import Handfast, SecureHandfast
 from proxy import BRANCH_END, COMMIT, Proxy
 from server_fixtures import Proxies
 from stored import Database, Queue, eventually
-from work import Connection, Framework, Queues
+from work import Connection, Framework, Queues, Unit
 
 
 class World(NamedTuple):
@@ -76,6 +76,23 @@ def test_a_missing_queue_or_resource_counts_nothing_at_another_server(
         tx.send("no-such-queue", "never", server="sooth" if missing == "resource" else missing)
     tx.abandon(raised.value)
     assert orders.counts() == [(0, 0)]
+
+
+@pytest.mark.needs("savepoints")
+@pytest.mark.parametrize("mode", ["join", "within"])
+def test_a_savepoint_undoes_a_send_to_another_server(driver: Driver, world: World, queues: Queues, mode: str) -> None:
+    (orders, _), shipments = one_order(world, queues), Queue(world.south)
+    tx = driver.connect(world.coordinator.url).begin()
+    tx.receive(orders, server="north")
+    unit = Unit(tx, world.ledger, mode)
+    tx.send(shipments, "before", server="south")
+    unit.run("savepoint s")
+    tx.send(shipments, "undone", server="south")
+    tx.send(orders, "undone", server="north")
+    unit.run("rollback to savepoint s")
+    tx.send(shipments, "after", server="south")
+    unit.commit()
+    assert (orders.texts(), shipments.texts()) == ([], ["before", "after"])
 
 
 @pytest.mark.needs("within")

@@ -627,20 +627,20 @@ def test_a_savepoint_around_within_rolls_back_its_messages(hf: Handle, job: Job,
 
 
 @on("mariadb", nightly=("postgres", "sqlite"))
-def test_a_savepoint_in_the_body_rolls_back_only_what_a_client_has_sent_within_it(
+def test_a_savepoint_in_the_body_also_rolls_back_what_a_client_has_sent_within_it(
     hf: Handle, queue: Queue, job: Job, db: Framework
 ) -> None:
     tx = job.enter(hf)
     db.run("savepoint s")
     db.insert("undone")
-    tx.send(job.shipments, "stays")
+    tx.send(job.shipments, "undone")
     db.send(hf, queue, "undone")
     db.run("rollback to savepoint s")
     db.send(hf, queue, "kept")
     tx.call("leave")
     db.run("commit")
     tx.commit()
-    assert (job.stored(), arrived(queue, 1)) == (DONE._replace(shipments=["order", "stays"]), ["kept"])
+    assert (job.stored(), arrived(queue, 1)) == (DONE, ["kept"])
 
 
 @first("postgres")

@@ -42,6 +42,25 @@ def _new_table(job: Job) -> str:
     return table
 
 
+def undo_send(job: Job, call: Call) -> None:
+    """Lets the call make a send that a savepoint undoes."""
+    for line in ("sql savepoint step", f"send {job.sent} undone", "sql rollback to savepoint step"):
+        assert call.ask(line) == "ok"
+
+
+def undoes_send(job: Job) -> None:
+    """The second message is there because a worker keeps what it has learned in its first transaction."""
+    call = job.work()
+    undo_send(job, call)
+    call.end("return")
+    job.assert_committed("first")
+    job.put("second")
+    call = job.work("second")
+    undo_send(job, call)
+    call.end("return")
+    job.assert_committed("first", "second")
+
+
 def commits(line: str) -> Check:
     """The handler commits in a loop, and catches each refusal."""
 

@@ -11,6 +11,7 @@ from collections.abc import Iterable
 
 from stored import eventually
 
+from .careless import undo_send
 from .job import Job
 from .program import Call
 from .row import Check
@@ -223,6 +224,20 @@ def orders_sends(*commands: str, size: int = 0) -> Check:
         assert [(each["id"], each["body"]) for each in job.sent.messages()] == sent
 
     return check
+
+
+def undoes_sends(job: Job) -> None:
+    """A savepoint undoes no send of another call."""
+    _begin(job)
+    transactions = []
+    for name in FOUR:
+        call = job.work(name)
+        if name in (B, D):
+            undo_send(job, call)
+        transactions.append(call.ask("id"))
+        call.end("return")
+    assert _sizes(transactions) == [4]
+    job.assert_committed(*FOUR)
 
 
 def limits_bytes(job: Job) -> None:

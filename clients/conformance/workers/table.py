@@ -210,6 +210,8 @@ CARELESS = [
         rust="a handler only borrows its connection"),
     Row("careless deadlock",      careless.catches_deadlock("return"), MARIADB),
     Row("careless deadlock and error", careless.catches_deadlock("fail no such customer"), MARIADB),
+    Row("send in a savepoint",    careless.undoes_send, ALL if IS_NIGHTLY else Setup(),
+        rust=NO_SAVEPOINTS),
     Row("careless task",          careless.writes_after_failure, ALL,
         rust="a task cannot outlive the borrowed transaction",
         python="a handler's own thread is invisible", spring="another thread has no transaction"),
@@ -257,6 +259,8 @@ GROUPS = [
     Row("group refused commit",   splits("sql insert into stock values (3), (3)", "return", is_at_commit=True), JOINED),
 
     Row("group send order",       orders_sends("send-id", "send-waiting", "send-id"), GROUP),
+    Row("group savepoint",        groups.undoes_sends,           GROUP,
+        rust=NO_SAVEPOINTS),
     Row("group many sends",       orders_sends(*["send-id"] * 40), JOINED),
     Row("group large sends",      orders_sends("send-id", size=200_000), GROUP._replace(modes=("none",))),
 
@@ -275,7 +279,7 @@ for row in CARELESS:
 for row in [*LIFECYCLE, *CARELESS, *GROUPS]:
     if "rust" in row.differences:
         row.differences["rust-coordinator"] = row.differences["rust"]
-        if row.differences["rust"] not in (LATE_LIMIT, OWN_DRIVERS, OWN_SQLITE):
+        if row.differences["rust"] not in (LATE_LIMIT, OWN_DRIVERS, OWN_SQLITE, NO_SAVEPOINTS):
             row.differences["rust-sqlx"] = row.differences["rust"]
 for row in ERRORS:
     if "rust" in row.differences:
