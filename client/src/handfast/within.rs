@@ -8,7 +8,6 @@ use handfast_wire::v1;
 use crate::error::{HandlerError, RefusalCode, RequestError};
 use crate::handfast::Handfast;
 use crate::session::Ask;
-use crate::transaction::Transaction;
 use crate::transaction::within::scope::WithinScope;
 use crate::transaction::within::{SqlError, WithinError};
 use crate::worker::signals::HANDLING;
@@ -17,11 +16,11 @@ const NOT_JOINED: &str = "the handler has not joined this connection, so its row
                           use the one that tx.join returns, and tx.send";
 
 impl Handfast {
-    /// Begins a transaction, and calls [`Transaction::within`]. Its messages are sent if the database's transaction
+    /// Begins a transaction, and calls [`Transaction::within`](crate::Transaction::within). Its messages are sent if the database's transaction
     /// commits.
     ///
     /// It fails in a handler that has not joined `database`, because those rows would repeat with the message. A long job
-    /// that wants this calls [`Self::begin`] and [`Transaction::within`].
+    /// that wants this calls [`Self::begin`] and `within` on its result.
     pub async fn within<D: ?Sized, T: 'static, E: Into<SqlError> + 'static, R>(
         &self,
         resource: &str,

@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: df2aab76a789d2a83f32c96ff660ae336ee6c5a0927b811faf254368b32d3754
+// Digest of its definitions: 5604eb0da42ee0ea20258e176b0d52db7495140c43d4d3e36f2fcc31400c6fdf
 namespace Handfast;
 
 /// <summary>The fields of the protocol's messages, and the values of its enums.</summary>
@@ -101,6 +101,7 @@ internal static class Wire
         public const TextField OrderKey = (TextField)7;
         public const MessageField Options = (MessageField)8;
         public const TextField ReservedId = (TextField)9;
+        public const NumberField SendRow = (NumberField)10;
     }
 
     internal static class Send
@@ -249,12 +250,20 @@ internal static class Wire
         public const FlagField PasswordsVerified = (FlagField)8;
     }
 
+    internal static class SendRows
+    {
+        public const TextField Resource = (TextField)1;
+        public const NumberField First = (NumberField)2;
+        public const NumberField Last = (NumberField)3;
+    }
+
     internal static class Commit
     {
         public const TextField Gtrid = (TextField)1;
         public const TextField Prepared = (TextField)2;
         public const MessageField Messages = (MessageField)3;
         public const MessageField Joining = (MessageField)4;
+        public const MessageField SendRows = (MessageField)5;
     }
 
     internal static class ReportOutcome
@@ -835,6 +844,7 @@ internal static class Wire
         public const TextField RequireIdle = (TextField)11;
         public const FlagField Xa = (FlagField)12;
         public const NumberField StatementBytesMax = (NumberField)13;
+        public const TextField Send = (TextField)14;
     }
 
     internal static class Enlisted

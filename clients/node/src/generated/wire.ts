@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: df2aab76a789d2a83f32c96ff660ae336ee6c5a0927b811faf254368b32d3754
+// Digest of its definitions: 5604eb0da42ee0ea20258e176b0d52db7495140c43d4d3e36f2fcc31400c6fdf
 
 export interface Hello {
   version: number;
@@ -91,6 +91,7 @@ export interface NewMessage {
   orderKey: string;
   options?: DeliveryOptions;
   reservedId: string;
+  sendRow: number;
 }
 
 export interface Send {
@@ -229,11 +230,18 @@ export interface Resource {
   passwordsVerified: boolean;
 }
 
+export interface SendRows {
+  resource: string;
+  first: number;
+  last: number;
+}
+
 export interface Commit {
   gtrid: string;
   prepared: string[];
   messages: NewMessage[];
   joining?: Resource;
+  sendRows: SendRows[];
 }
 
 export interface ReportOutcome {
@@ -632,6 +640,7 @@ export interface Script {
   requireIdle: string;
   xa: boolean;
   statementBytesMax: number;
+  send: string[];
 }
 
 export interface Enlisted {
@@ -1014,6 +1023,7 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [7, "orderKey", "string", "plain"],
     [8, "options", "DeliveryOptions", "optional"],
     [9, "reservedId", "string", "plain"],
+    [10, "sendRow", "number", "plain"],
   ],
   Send: [
     [1, "transaction", "Transaction", "optional"],
@@ -1130,11 +1140,17 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [7, "passwordsBound", "boolean", "plain"],
     [8, "passwordsVerified", "boolean", "plain"],
   ],
+  SendRows: [
+    [1, "resource", "string", "plain"],
+    [2, "first", "number", "plain"],
+    [3, "last", "number", "plain"],
+  ],
   Commit: [
     [1, "gtrid", "string", "plain"],
     [2, "prepared", "string", "repeated"],
     [3, "messages", "NewMessage", "repeated"],
     [4, "joining", "Resource", "optional"],
+    [5, "sendRows", "SendRows", "repeated"],
   ],
   ReportOutcome: [
     [1, "gtrid", "string", "plain"],
@@ -1482,6 +1498,7 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [11, "requireIdle", "string", "plain"],
     [12, "xa", "boolean", "plain"],
     [13, "statementBytesMax", "number", "plain"],
+    [14, "send", "string", "repeated"],
   ],
   Enlisted: [
     [1, "xid", "Xid", "optional"],

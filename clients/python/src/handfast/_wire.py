@@ -1,5 +1,5 @@
 # Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-# Digest of its definitions: df2aab76a789d2a83f32c96ff660ae336ee6c5a0927b811faf254368b32d3754
+# Digest of its definitions: 5604eb0da42ee0ea20258e176b0d52db7495140c43d4d3e36f2fcc31400c6fdf
 """The protocol messages that this client uses."""
 
 from __future__ import annotations
@@ -137,6 +137,7 @@ class NewMessage(protobuf.Message):
     order_key: str = protobuf.plain(7, str)
     options: DeliveryOptions | None = protobuf.optional(8, DeliveryOptions)
     reserved_id: str = protobuf.plain(9, str)
+    send_row: int = protobuf.plain(10, int)
 
 
 @dataclasses.dataclass
@@ -347,12 +348,20 @@ class Resource(protobuf.Message):
 
 
 @dataclasses.dataclass
+class SendRows(protobuf.Message):
+    resource: str = protobuf.plain(1, str)
+    first: int = protobuf.plain(2, int)
+    last: int = protobuf.plain(3, int)
+
+
+@dataclasses.dataclass
 class Commit(Ask):
     ASKS = 52
     gtrid: str = protobuf.plain(1, str)
     prepared: list[str] = protobuf.repeated(2, str)
     messages: list[NewMessage] = protobuf.repeated(3, NewMessage)
     joining: Resource | None = protobuf.optional(4, Resource)
+    send_rows: list[SendRows] = protobuf.repeated(5, SendRows)
 
 
 @dataclasses.dataclass
@@ -860,6 +869,7 @@ class Script(protobuf.Message):
     require_idle: str = protobuf.plain(11, str)
     xa: bool = protobuf.plain(12, bool)
     statement_bytes_max: int = protobuf.plain(13, int)
+    send: list[str] = protobuf.repeated(14, str)
 
 
 @dataclasses.dataclass

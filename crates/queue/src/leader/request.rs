@@ -1,6 +1,5 @@
 //! The queue manager's requests and responses.
 
-use std::collections::BTreeSet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
 use std::sync::Arc;

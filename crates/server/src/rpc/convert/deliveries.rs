@@ -214,6 +214,7 @@ fn encode_message(message: OutboundMessage) -> v1::DeliveredMessage {
         order_key: order_key.unwrap_or_default(),
         options: encode_options(options.as_deref()),
         reserved_id: String::new(),
+        send_row: 0,
     };
     v1::DeliveredMessage {
         id: id.to_string(),

@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: df2aab76a789d2a83f32c96ff660ae336ee6c5a0927b811faf254368b32d3754
+// Digest of its definitions: 5604eb0da42ee0ea20258e176b0d52db7495140c43d4d3e36f2fcc31400c6fdf
 package handfast;
 
 /** The fields of the protocol's messages, and the values of its enums. */
@@ -90,6 +90,7 @@ final class Wire {
         Field.Text ORDER_KEY = new Field.Text(7);
         Field.Message OPTIONS = new Field.Message(8);
         Field.Text RESERVED_ID = new Field.Text(9);
+        Field.Number SEND_ROW = new Field.Number(10);
     }
 
     interface Send {
@@ -241,11 +242,18 @@ final class Wire {
         Field.Flag PASSWORDS_VERIFIED = new Field.Flag(8);
     }
 
+    interface SendRows {
+        Field.Text RESOURCE = new Field.Text(1);
+        Field.Number FIRST = new Field.Number(2);
+        Field.Number LAST = new Field.Number(3);
+    }
+
     interface Commit {
         Field.Text GTRID = new Field.Text(1);
         Field.Text PREPARED = new Field.Text(2);
         Field.Message MESSAGES = new Field.Message(3);
         Field.Message JOINING = new Field.Message(4);
+        Field.Message SEND_ROWS = new Field.Message(5);
     }
 
     interface ReportOutcome {
@@ -640,6 +648,7 @@ final class Wire {
         Field.Text REQUIRE_IDLE = new Field.Text(11);
         Field.Flag XA = new Field.Flag(12);
         Field.Number STATEMENT_BYTES_MAX = new Field.Number(13);
+        Field.Text SEND = new Field.Text(14);
     }
 
     interface Enlisted {
