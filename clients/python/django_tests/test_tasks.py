@@ -402,6 +402,8 @@ def test_a_timeout_does_not_repeat_a_task_with_one_attempt(
     hf: handfast.Handfast, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("handfast.django_tasks._leases.WAITS_MAX", 10_000)
+    # The task's own worker would keep the retry from the other one.
+    monkeypatch.setattr("handfast.worker._runs.Runs.begin", lambda *_: True)
     once = {scripted.module_path: {"ATOMIC": False, "MAX_ATTEMPTS": 1}}
     with options(TASK_OPTIONS=once, TIMEOUT=0.5), blocked_task(hf):
         eventually(lambda: Result.objects.get().lease)

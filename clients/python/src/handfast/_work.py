@@ -250,6 +250,7 @@ class Work:
             sends = self._note_sends(remote)
             # A timeout of the transaction would count against the received messages, and a full queue does not.
             outgoing.give_up_at(state.waits_end())
+            await self.joins.send_rows.write(outgoing.as_sent())
             with state.failing("a send"):
                 sent = await outgoing.send(session, wire.Send(transaction, once=outgoing.once), state.is_active)
             # The server keeps the first repetition of a committed send too, so a savepoint has to discard it (Q80).
@@ -268,6 +269,7 @@ class Work:
         session, transaction = await self.state.begin()
         sends = self._note_sends(None)
         sends.buffered = outgoing.as_sent()
+        await self.joins.send_rows.write(sends.buffered)
         if not self.state.last_sends.add(sends.buffered):
             with self.state.failing("a send"):
                 await self.state.last_sends.flush(session, transaction)
@@ -319,6 +321,7 @@ class Work:
                 return None
             reply.address_reply(request)
             with self.state.failing("a reply"), reply.traced() as span:
+                await self.joins.send_rows.write(reply.as_sent())
                 [staged] = await stage(session, reply.as_sent())
                 sent = await session.ask(wire.SendReply(transaction, request.id, key, staged), wire.Sent)
                 found = sends.ids = ids(sent, 1) if sent.ids else []
@@ -370,6 +373,7 @@ class Work:
         if failure:
             raise failure
         UnreadResults(self, self.connection)
+        self.within.follow_savepoints(name, execute, self.connection, anchor)
 
     async def check_within(self, execute: Execute, error: Exception) -> None:
         """A worker's group extends this and `enter_within`."""

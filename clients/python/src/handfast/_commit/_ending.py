@@ -137,8 +137,9 @@ class Ending:
         if not is_early:
             await self._finish()
         prepared = [branch.name for branch in self._branches if branch is not last]
+        ask = wire.Commit(self._id, prepared, sends, self._joins.cached, self._joins.send_rows.written)
         try:
-            answer = await self._ask(wire.Commit(self._id, prepared, sends, self._joins.cached), is_early=is_early)
+            answer = await self._ask(ask, is_early=is_early)
         except RequestError as error:
             # No `go` came, and a late one is ignored: the last resource rolls back (P21).
             await self._roll_back_databases()

@@ -13,6 +13,7 @@ from .._io import on_error
 from .._orms._orm import Orm, UnreadResults, orm_of
 from ..errors import JoinError, Refused, RequestError
 from ._ending import ANSWERED_WITHIN, tell_rollback
+from ._send_rows import SendRows
 from ._state import TIMEOUT, State
 
 if TYPE_CHECKING:
@@ -32,6 +33,7 @@ class Joins:
     def __init__(self, state: State) -> None:
         self.branches: dict[str, Branch] = {}
         self.remotes: dict[str, RemoteBranch] = {}
+        self.send_rows = SendRows(state, self.branches)
         self.within: str | None = None
         """The database that the application commits. It has no branch."""
         self.is_shared = False
@@ -50,7 +52,9 @@ class Joins:
         with self._failing(f"joining {name}", unless_refused=True):
             joining = await self._joining(name)
             joining.level, orm = level, orm_of(connection, work)
-            self.branches[name] = await self._start(joining, orm or connection)
+            branch = self.branches[name] = await self._start(joining, orm or connection)
+            if not self.dependent:
+                self.send_rows.add(name, branch.send_sql, branch.write_row)
             if joining.has_early_marker:
                 self.is_database_open = False
             if orm and orm not in self._state.orms:

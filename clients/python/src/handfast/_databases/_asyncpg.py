@@ -71,6 +71,10 @@ class Asyncpg(Driver):
         if self._guard and self.connection._protocol is self._guard:
             self.connection._protocol = self._guard.original
 
+    async def wait_until_free(self) -> None:
+        if self.connection is not None and self.connection._stmt_exclusive_section._acquired:
+            raise StillRunning
+
     def is_interrupted(self) -> bool:
         return not self.is_closed() and bool(self.connection._protocol._is_cancelling())
 

@@ -85,6 +85,8 @@ class Branch:
         """The rollback has found that rows may be stored."""
         self.is_disowned: Callable[[], bool] = lambda: False
         """Whether the ORM that lent the connection has closed it or has returned it to its pool."""
+        self.set_savepoints: Callable[[], Awaitable[None]] | None = None
+        """Makes an ORM set the savepoints that it has postponed until its next statement."""
         self.last_writes: list[str] = []
         """Statements that travel with the script's `close` at a last resource, which saves their round trip."""
         self._state, self._script = joining.state, joining.script
@@ -147,6 +149,17 @@ class Branch:
         """Inserts the early marker row into the open transaction, which has not joined yet."""
         async with opening(self._state, self.name):
             await self.execute(self._script.mark)
+
+    @property
+    def send_sql(self) -> Sequence[str]:
+        return self._script.send
+
+    async def write_row(self, statements: Sequence[str]) -> None:
+        """Runs between the program's own statements."""
+        await self.driver.wait_until_free()
+        if self.set_savepoints:
+            await self.set_savepoints()
+        await self.driver.run_between(self.joining.fill(statements), self._patience)
 
     def is_given_away(self) -> bool:
         """Whether the program has closed the connection, or has let it join another transaction."""

@@ -84,6 +84,13 @@ class Driver(ABC):
     async def run(self, statements: Sequence[str], within: float) -> None:
         """Stops at the first error, and closes the connection if the database does not answer `within` seconds."""
 
+    async def wait_until_free(self) -> None:  # noqa: B027
+        """Raises `StillRunning` if a statement would wait for ever, or would drop rows that the program may read."""
+
+    async def run_between(self, statements: Sequence[str], within: float) -> None:
+        """Like `run`, while the program uses the connection."""
+        await self.run(statements, within)
+
     def guard(self) -> None:  # noqa: B027
         """Makes the driver refuse what the script cannot: a commit of the program, or writes after a rollback."""
 

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Sequence
+from typing import Any
 
 from .._wire import Script
 from ..errors import EndedByProgram
@@ -12,6 +13,22 @@ MULTI_STATEMENTS = 1 << 16
 # The program has not fetched all rows of an unbuffered cursor.
 OUT_OF_SYNC = 2014
 COMMITS = re.compile(rb"\s*(commit|begin|start transaction)[\s;]*", re.IGNORECASE)
+
+
+def is_unbuffered(connection: object) -> bool:
+    """Whether PyMySQL or aiomysql is reading a result, whose rest the next statement would drop."""
+    return bool(getattr(getattr(connection, "_result", None), "unbuffered_active", False))
+
+
+def read_results(db: Any) -> bool:
+    """Drops the further results of the last statement, such as a procedure's. Returns whether one had columns."""
+    has_columns = False
+    while getattr(getattr(db, "_result", None), "has_next", False):  # PyMySQL
+        db.next_result()
+        has_columns |= bool(db._result.description)
+    while hasattr(db, "store_result") and db.next_result() == 0:
+        has_columns |= db.store_result() is not None
+    return has_columns
 
 
 class Mysql(Driver):
@@ -43,6 +60,15 @@ class Mysql(Driver):
     def unguard(self) -> None:
         for name in ("commit", "begin", "query", "ping"):
             vars(self.connection).pop(name, None)
+
+    async def wait_until_free(self) -> None:
+        try:
+            is_busy = is_unbuffered(self.connection) or await self.io.call(lambda: read_results(self.connection))
+        except Exception as error:
+            if not (is_busy := error_number(error) == OUT_OF_SYNC):
+                raise
+        if is_busy:
+            raise StillRunning
 
     def is_closed(self) -> bool:
         return not self.connection.open

@@ -1,7 +1,9 @@
 """A connection of psycopg 3. Its libpq wrapper runs the script, for blocking and asynchronous connections alike."""
 
 import asyncio
-from collections.abc import Sequence
+import contextlib
+import inspect
+from collections.abc import AsyncIterator, Sequence
 from typing import Any
 
 import psycopg
@@ -9,9 +11,12 @@ from psycopg import pq
 
 from .._clock import monotonic
 from .._wire import Script
-from ._driver import Driver
+from ._driver import Driver, StillRunning
 
 Status = pq.TransactionStatus
+
+# The seconds for which a send waits for the connection's lock, and at most if another task awaits the database.
+FREE_WITHIN, ANSWERED_WITHIN = 2.0, 20.0
 
 
 class Psycopg(Driver):
@@ -64,6 +69,37 @@ class Psycopg(Driver):
         if isinstance(lock, asyncio.Lock) and not lock.locked():
             await self.io.sleep(0)  # The lock is free for a moment on its way to the next task.
         return lock.locked() or pgconn.transaction_status == Status.ACTIVE or self._is_in_pipeline()
+
+    @contextlib.asynccontextmanager
+    async def _locked(self) -> AsyncIterator[None]:
+        """The caller itself holds the lock if it is inside `stream()` or `copy()`."""
+        lock, until = self.connection.lock, monotonic() + ANSWERED_WITHIN
+        while isinstance(lock, asyncio.Lock):
+            with contextlib.suppress(TimeoutError):
+                await asyncio.wait_for(lock.acquire(), FREE_WITHIN)
+                break
+            if not self.connection.pgconn.is_busy() or monotonic() >= until:
+                raise StillRunning
+        if not isinstance(lock, asyncio.Lock) and not lock.acquire(timeout=FREE_WITHIN):
+            raise StillRunning
+        try:
+            yield
+        finally:
+            lock.release()
+
+    async def wait_until_free(self) -> None:
+        if self.connection.lock.locked():
+            async with self._locked():
+                pass
+
+    async def run_between(self, statements: Sequence[str], within: float) -> None:
+        if not self._is_in_pipeline():
+            async with self._locked():
+                return await self.run(statements, within)
+        for sql in statements:
+            if inspect.isawaitable(result := self.connection.execute(sql.encode(), prepare=False)):
+                await result
+        return None
 
     def is_interrupted(self) -> bool:
         return self.connection.pgconn.transaction_status == Status.INERROR

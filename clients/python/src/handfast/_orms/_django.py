@@ -4,7 +4,8 @@ Handfast has to make the commit of the outermost atomic block. Either it opens t
 takes over the commit of a block that Django has opened (`Enclosed`).
 
 Each call inside a savepoint registers an `on_commit` callback that does nothing, which Django drops if it rolls back to
-that savepoint. Before the commit, the sends of the dropped calls are discarded. Any other call cannot be undone.
+that savepoint. A dropped call that is no send cannot be undone. A send has a row (P250), except in `Enclosed` and in a
+dependent. There the sends of the dropped calls are discarded before the commit.
 """
 
 import contextlib
@@ -105,7 +106,10 @@ class Django(Orm):
             connection.run_on_commit.append((_SavepointsUpTo(connection.savepoint_state), *callback))
 
     def note_sends(self, sends: Sends) -> None:
-        self._last_call.sends = sends
+        if self._branch and not self.work.joins.dependent:
+            self._calls.discard(self._last_call)  # Its row follows the savepoint.
+        else:
+            self._last_call.sends = sends
 
     def _calls_left(self) -> Iterator[_Call]:
         """The calls that no rollback to a savepoint has touched."""
@@ -356,11 +360,11 @@ class Enclosed(Django):
             self._connection.needs_rollback = True
 
 
-class Within(Django):
-    """The transaction is inside `within`, so Django commits. A call that cannot be undone stays, as with any ORM."""
+class Within(Orm):
+    """The connection of `within`, at which Django commits. A call other than a send stays, as with any ORM."""
 
-    def _may_be_undone(self) -> bool:
-        return bool(self._connection.savepoint_state != self._savepoints_before)
+    def __init__(self, connection: Any) -> None:
+        self._connection = connection
 
     async def flush(self) -> None:
-        await self.discard_undone()
+        """Django buffers nothing."""

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 from .._clock import monotonic
 from .._databases._branch import COMMIT_WITHIN, Branch, Joining
 from .._databases._facts import is_answered, is_of
+from .._databases._mysql import read_results
 from ..errors import JoinError, RolledBack
 
 if TYPE_CHECKING:
@@ -48,7 +49,7 @@ class Orm(ABC):
         """The program is about to receive, send or join."""
 
     def note_sends(self, sends: Sends) -> None:  # noqa: B027
-        """The last call only sends, so `Work.discard` can undo it."""
+        """The last call only sends, so a savepoint can undo it."""
 
     def note_begin(self) -> None:  # noqa: B027
         """The transaction has begun at the server."""
@@ -82,16 +83,10 @@ class UnreadResults(Orm):
         if is_of(connection, ["pymysql", "MySQLdb"], "Connection"):
             work.state.orms.append(self)
 
-    def _read(self) -> None:
-        while getattr(getattr(self._db, "_result", None), "has_next", False):  # PyMySQL
-            self._db.next_result()
-        while hasattr(self._db, "store_result") and self._db.next_result() == 0:
-            self._db.store_result()
-
     async def flush(self) -> None:
         try:
             if not any(each.is_given_away() for each in self._work.joins.branches.values()):
-                await self._work.state.server.io.call(self._read)
+                await self._work.state.server.io.call(lambda: read_results(self._db))
         except Exception as error:
             if is_answered(error):  # The commit reports a lost or busy connection.
                 raise
@@ -140,7 +135,7 @@ def following_orm(execute: object, work: Work) -> Iterator[None]:
 
         work.within.execute_after_failure = cursor.cursor.execute
         yield
-        work.state.orms.append(Within(cursor.db, work))
+        work.state.orms.append(Within(cursor.db))
     elif "sqlalchemy.orm" in sys.modules and not sys.modules["sqlalchemy"].__version__.startswith("1."):
         from ._sqlalchemy_sessions import Sessions, noting_connections
 
@@ -152,6 +147,7 @@ def following_orm(execute: object, work: Work) -> Iterator[None]:
         if used:
             work.state.orms.append(sessions := Sessions(used[-1]))
             work.within.execute_after_failure = sessions.execute
+            work.within.execute_in_orm = sessions.execute_in_savepoints
     else:
         yield
 

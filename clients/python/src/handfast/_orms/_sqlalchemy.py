@@ -18,7 +18,7 @@ from .._databases._facts import is_of
 from .._io import Blocking, run
 from ..errors import EndedByProgram, JoinError, RolledBack
 from ._orm import PREPARED, Orm, wait_for_rows
-from ._sqlalchemy_sessions import flush_sessions
+from ._sqlalchemy_sessions import flush_sessions, set_savepoints
 
 if TYPE_CHECKING:
     from .._work import Work
@@ -71,6 +71,7 @@ class Sqlalchemy(Orm):
             raise
         _joined.add(connection)
         self._branch.is_disowned = lambda: connection.invalidated or connection.closed
+        self._branch.set_savepoints = lambda: self._call(lambda: set_savepoints(connection))
         self._listen(connection, "commit", self._on_commit)
         self._listen(connection, "rollback", lambda _: self._end_branch("rollback(), close() or a failed flush"))
         self._listen(connection, "before_cursor_execute", self._on_statement)

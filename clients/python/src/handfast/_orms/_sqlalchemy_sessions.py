@@ -1,21 +1,33 @@
 """Finds the sessions of SQLAlchemy that write on a connection, so that they are flushed before a transaction prepares.
 
-Otherwise their hooks would send too late, and their row locks would not order the messages.
+Otherwise their hooks would send too late, and their row locks would not order the messages. Their savepoints also have
+to precede the row of a send (P250).
 """
 
 import contextlib
-from collections.abc import Iterator
+import weakref
+from collections.abc import Collection, Iterator
 from contextvars import ContextVar
 
 from sqlalchemy import Connection, Engine, event
-from sqlalchemy.orm.session import _sessions
+from sqlalchemy.orm.session import Session, SessionTransaction, _sessions
 from sqlalchemy.util import greenlet_spawn
 
 from .._databases._mysql import COMMITS
-from ..errors import EndedByProgram
+from ..errors import EndedByProgram, HandfastError
 from ._orm import ONLY_ADAPTER_COMMITS, Orm
 
 _used: ContextVar[list[Connection] | None] = ContextVar("used", default=None)
+# The nested transactions that this task has begun, or that had begun when its creator started it.
+_entered: ContextVar[Collection[SessionTransaction]] = ContextVar("entered", default=())
+
+BESIDE_NESTED = "another task is inside begin_nested(), whose rollback would undo this send; await that task first"
+
+
+@event.listens_for(Session, "after_transaction_create")
+def _enter(_: Session, transaction: SessionTransaction | None) -> None:
+    if transaction and transaction.nested:
+        _entered.set(weakref.WeakSet([*_entered.get(), transaction]))
 
 
 @event.listens_for(Engine, "before_cursor_execute")
@@ -32,13 +44,28 @@ def noting_connections() -> Iterator[list[Connection]]:
         yield used
 
 
-def flush_sessions(connection: Connection) -> None:
-    """Skips a session that is flushing, as when its hook has called `within`, and one whose flush has failed."""
+def _sessions_on(connection: Connection) -> Iterator[Session]:
+    """Leaves out a session whose flush has failed."""
     for session in filter(None, [reference() for reference in _sessions.valuerefs()]):
         begun = session.get_transaction()
-        is_bound = begun and begun.is_active and (session.bind is connection or connection in begun._connections)
-        if is_bound and not session._flushing:
+        if begun and begun.is_active and (session.bind is connection or connection in begun._connections):
+            yield session
+
+
+def flush_sessions(connection: Connection) -> None:
+    """Skips a session that is flushing, as when its hook has called `within`."""
+    for session in _sessions_on(connection):
+        if not session._flushing:
             session.flush()
+
+
+def set_savepoints(connection: Connection) -> None:
+    """`Session.begin_nested()` sets its savepoint only when the session next asks for its connection."""
+    for session in _sessions_on(connection):
+        if nested := session.get_nested_transaction():
+            if connection.dialect.is_async and nested not in _entered.get():
+                raise HandfastError(BESIDE_NESTED)
+            session.connection({"bind": connection})
 
 
 def _retire(connection: Connection) -> None:
@@ -62,6 +89,8 @@ class Sessions(Orm):
 
     def __init__(self, connection: Connection) -> None:
         self._connection = connection
+        for session in _sessions_on(connection) if connection.dialect.is_async else ():
+            _enter(session, session.get_nested_transaction())
 
     def guard(self) -> None:
         for name, listener in GUARDS:
@@ -81,3 +110,10 @@ class Sessions(Orm):
         """Works also after a failed flush, when the session refuses statements."""
         run = self._connection.exec_driver_sql
         return greenlet_spawn(run, sql) if self._connection.dialect.is_async else run(sql)
+
+    def execute_in_savepoints(self, sql: str) -> object:
+        def execute() -> object:
+            set_savepoints(self._connection)
+            return self._connection.exec_driver_sql(sql)
+
+        return greenlet_spawn(execute) if self._connection.dialect.is_async else execute()

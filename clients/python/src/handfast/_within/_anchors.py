@@ -159,21 +159,22 @@ class Anchor:
                 raise
             self.is_overtaken = True
 
-    async def run(self, sql: str) -> None:
-        """Runs a statement that follows the anchor, unless the call is overtaken.
+    async def run(self, sql: str, run: Run | None = None) -> None:
+        """Runs a statement that follows the anchor, unless the call is overtaken. `run` replaces the call's function.
 
         Only at SQLite does the check that finds this raise, because the server may have taken another writer's lock
         for the marker row's.
         """
         if self.is_overtaken:
             return
+        run = run or self._run
         try:
             if is_of(self._cursor, ["psycopg"], "AsyncCursor"):
                 await self._run_unless_idle(self._cursor.connection, sql)
             elif self._resource.kind == SQLITE and sql.startswith("INSERT"):
-                await self._run_checked([self._fill(SQLITE_CHECK), NO_BEGIN + sql])
+                await self._run_checked([self._fill(SQLITE_CHECK), NO_BEGIN + sql], run)
             else:
-                await self._run([sql])
+                await run([sql])
         except Exception as error:
             texts = [str(cause) for cause in causes(error, self._outer)]
             # An error can quote its statement, but only PostgreSQL's answer has the double quotes.
@@ -181,12 +182,12 @@ class Anchor:
             if not self.is_overtaken or self._resource.kind == SQLITE:
                 raise
 
-    async def _run_checked(self, statements: list[str]) -> None:
+    async def _run_checked(self, statements: list[str], run: Run) -> None:
         """An insert takes the write lock before it evaluates any condition of its own, so a check precedes it."""
         if is_of(self._cursor, ["aiosqlite"], "Cursor"):  # In one job of its thread, no rollback comes between them.
             await self._cursor._execute(lambda: [self._cursor.connection.execute(each) for each in statements])
         else:
-            await self._run(statements)
+            await run(statements)
 
     async def _run_unless_idle(self, connection: Any, sql: str) -> None:
         """Under psycopg's lock, no rollback comes between the test and the statement."""

@@ -52,7 +52,8 @@ class Following(Ending):
         assert self._session
         await self._reject_if_given_away()
         await self._finish()
-        self._request = wire.Commit(self._id, [branch.name for branch in self._branches], sends)
+        prepared = [branch.name for branch in self._branches]
+        self._request = wire.Commit(self._id, prepared, sends, send_rows=self._joins.send_rows.written)
         self._follows_marker = True
         answer: wire.Go | wire.TransactionOutcome
         try:

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 
 from .. import _wire as wire
 from .._commit._joins import Joins
+from .._commit._send_rows import WithinRows
 from .._commit._state import Phase, State, ended_early
 from .._databases._branch import opening, run_each, undo
 from .._databases._facts import causes, is_outage
@@ -35,6 +36,8 @@ class Within:
         """The handler has closed the adapter's connection."""
         self.execute_after_failure: Execute | None = None
         """It bypasses an ORM that would refuse statements until its rollback."""
+        self.execute_in_orm: Execute | None = None
+        """It sets the savepoints that an ORM has postponed, and does not flush."""
         self._script = wire.Script()
         self._state = state
         self._joins = joins
@@ -104,6 +107,11 @@ class Within:
             if anchor:
                 anchor.note_enlisted(resource)
             return self.enlisted.sql
+
+    def follow_savepoints(self, name: str, execute: Execute, connection: object, anchor: Anchor | None) -> None:
+        """Follows `enter`. Each later send writes its row."""
+        rows = WithinRows(self._state.server.io, execute, connection, self.execute_in_orm, anchor)
+        self._joins.send_rows.add(name, self._script.send, rows)
 
     async def undo(self, execute: Execute, *, is_in_use: bool) -> None:
         """Follows a failure in a worker, ahead of the adapter's rollback. `is_in_use`: the handler may still write."""
