@@ -9,6 +9,9 @@ namespace Handfast.Conformance;
 /// <summary>The worker that the conformance suite's table runs. The suite steers each call over a socket.</summary>
 internal static class TableWorker
 {
+    /// <summary>On a busy host, a first delivery takes seconds to compile its code and to load the driver.</summary>
+    private static readonly TimeSpan ColdStartMax = TimeSpan.FromSeconds(10);
+
     private static readonly HttpClient Http = new(new SocketsHttpHandler { UseProxy = false });
     private static readonly HandfastClient Client = new();
 
@@ -28,7 +31,13 @@ internal static class TableWorker
         Group.TimeFactor = Number(Setting("GROUP_TIME_FACTOR") ?? "1");
         try
         {
-            Array.ForEach(Setting("HANDLERS")!.Split(' '), each => Register(worker, each.Split(',')));
+            var handlers = Array.ConvertAll(Setting("HANDLERS")!.Split(' '), each => each.Split(','));
+            Array.ForEach(handlers, each => Register(worker, each));
+            var hurried = handlers.Where(each => Millis(each[3]) < ColdStartMax).Select(each => each[1]).Distinct();
+            foreach (var database in hurried.Select(DatabaseFor).OfType<HandlerDatabase<DbTransaction>>())
+            {
+                await WarmUpAsync(database);
+            }
             await (Setting("UNTIL_EMPTY") == "1" ? worker.RunUntilEmptyAsync(stop.Token) : worker.RunAsync(stop.Token));
             return 0;
         }
@@ -52,6 +61,20 @@ internal static class TableWorker
             : DatabaseFor(fields[1]) is { } database ? worker.Handle(
                 fields[0], database, (tx, message, db, token) => HandleAsync(tx, message.Text, db, token), options)
             : worker.Handle(fields[0], (tx, message, token) => HandleAsync(tx, message.Text, null, token), options);
+    }
+
+    /// <summary>Handles a message of its own, so that a row's short timeout is left to the row.</summary>
+    private static async Task WarmUpAsync(HandlerDatabase<DbTransaction> database)
+    {
+        await using var from = await Client.CreateTemporaryQueueAsync();
+        await using var to = await Client.CreateTemporaryQueueAsync();
+        await Client.SendAsync(from.Name, "warm-up");
+        var worker = new HandfastWorker(Client) { Log = (_, _, _) => { } };
+        await worker.Handle(from.Name, database, async (tx, message, db, token) =>
+        {
+            await db.ExecuteAsync("select 1");
+            await tx.SendAsync(to.Name, message.Text, token);
+        }).RunUntilEmptyAsync();
     }
 
     private static HandlerDatabase<DbTransaction>? DatabaseFor(string mode) => mode switch
