@@ -6,7 +6,8 @@ namespace Handfast;
 /// </summary>
 /// <remarks>
 /// After a failed call, the transaction can only be rolled back. A refusal leaves it usable only for
-/// <see cref="ReceiveAtAsync"/> and <see cref="CancelScheduledAsync"/>.
+/// <see cref="ReceiveAtAsync"/> and <see cref="CancelScheduledAsync"/>. A send or reply runs a statement at each
+/// database of the transaction, so that a savepoint can undo it. Their connections must be free meanwhile.
 /// </remarks>
 public class QueueOperations : MessageSender
 {
@@ -170,18 +171,13 @@ public class QueueOperations : MessageSender
     private async Task<string?> SendReplyAsync(
         ReceivedMessage request, OutgoingMessage message, TraceSpan? span, CancellationToken token)
     {
-        var reply = message.AsReplyTo(request, span);
-        var sent = await Work
-            .AskAsync(remote, "a reply", Ask.SendReply, Wire.SendReply.Transaction, RequestAsync, token)
+        var reference = request.Reference(Wire.SendReply.RequestId, Wire.SendReply.RequestKey);
+        var sent = await Work.ReplyAsync(remote, reference, message.AsReplyTo(request, span), token)
             .ConfigureAwait(false);
         return sent.Message(Wire.Sent.Ids).TextOrNull(Wire.MessageIds.First);
-
-        async Task<Proto> RequestAsync(Session session) =>
-            request.Reference(Wire.SendReply.RequestId, Wire.SendReply.RequestKey)
-                .Messages(Wire.SendReply.Message, await Bodies.StageAsync(session, [reply]).ConfigureAwait(false));
     }
 
     private Task<Fields> AskAsync(
         string call, Ask ask, MessageField transaction, Proto request, CancellationToken token) =>
-        Work.AskAsync(remote, call, ask, transaction, _ => Task.FromResult(request), token);
+        Work.AskAsync(remote, call, ask, transaction, request, token);
 }

@@ -83,6 +83,8 @@ internal sealed class DatabaseBranch(Enlisted enlisted, DbConnection connection,
 
     public Task ExecuteAsync(string statement) => sql.ExecuteAsync(statement);
 
+    public Task RunAsync(List<string> statements) => sql.RunAsync(statements);
+
     /// <summary>Precedes the end. Afterwards the connection is either lost or left alone.</summary>
     public void StopTimer()
     {

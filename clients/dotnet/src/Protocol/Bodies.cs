@@ -16,7 +16,7 @@ internal static class Bodies
     private const int SendBytesMax = 256 << 20;
 
     /// <summary>Stages bodies until the rest fit in one request, and returns the messages for that request.</summary>
-    public static async Task<List<Proto>> StageAsync(Session session, List<OutgoingMessage> messages)
+    public static async Task<List<Proto>> StageAsync(Session session, List<OutgoingMessage> messages, long row)
     {
         var inline = messages.Sum(message => (long)message.Body.Length);
         if (inline > SendBytesMax)
@@ -41,7 +41,7 @@ internal static class Bodies
                 }
                 inline -= body.Length;
             }
-            encoded.Add(message.Encode(staged));
+            encoded.Add(message.Encode(staged).Number(Wire.NewMessage.SendRow, row));
         }
         return encoded;
     }

@@ -48,6 +48,9 @@ internal sealed class Sending
     /// <summary>Whether the caller needs nothing from the server but the IDs.</summary>
     public bool MayTravelWithCommit { get; }
 
+    /// <summary>The number of its send row, or 0 (P250).</summary>
+    public long Row { get; set; }
+
     public Task<T> Traced<T>(Task<T> send) => TraceSpan.EndWith(span, send);
 
     public void GiveUpAt(long until) => waitsUntil = Math.Min(waitsUntil, until);
@@ -59,8 +62,8 @@ internal sealed class Sending
         {
             isRequested = false;
             // A refusal discards the staged bodies.
-            var request =
-                head().Messages(Wire.Send.Messages, await Bodies.StageAsync(session, Copies).ConfigureAwait(false));
+            var request = head()
+                .Messages(Wire.Send.Messages, await Bodies.StageAsync(session, Copies, Row).ConfigureAwait(false));
             isRequested = true;
             try
             {

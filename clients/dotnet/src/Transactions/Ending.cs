@@ -65,6 +65,12 @@ internal sealed class Ending(
     /// <summary>Whether a failure counts against no message, because each is then repeated singly.</summary>
     public bool IsBlameless { get; init; }
 
+    /// <summary>The <c>SendRows</c> of each database that has any.</summary>
+    public IEnumerable<Proto> SendRows { get; init; } = [];
+
+    /// <summary>Set if a send has found that a database's transaction has ended. It holds for any rollback.</summary>
+    public Verdict? Rejection { get; init; }
+
     /// <summary>Whether the commit may return once its only database has committed.</summary>
     public bool MayReportAhead { get; set; }
 
@@ -145,7 +151,7 @@ internal sealed class Ending(
         await RejectIfGivenAwayAsync(sparesEarlyMarker: true).ConfigureAwait(false);
         await RollBackDatabasesAsync().ConfigureAwait(false);
         var given = verdict();
-        await (enclosure?.Verdict is { } found && (IsBlameless || given.Blame != Blame.Reject)
+        await ((Rejection ?? enclosure?.Verdict) is { } found && (IsBlameless || given.Blame != Blame.Reject)
             ? TellAllAsync(found)
             : TellAsync(given)).ConfigureAwait(false);
     }
@@ -253,7 +259,7 @@ internal sealed class Ending(
     private Task<Call> RequestCommitAsync(List<Proto> sends) => Session.StartAsync(
         Ask.Commit,
         ListPrepared(new Proto().Text(Wire.Commit.Gtrid, id), Wire.Commit.Prepared)
-            .Messages(Wire.Commit.Messages, sends));
+            .Messages(Wire.Commit.Messages, sends).Messages(Wire.Commit.SendRows, SendRows));
 
     /// <summary>Unless the database's commit is certain, the coordinator reads the marker row (P12).</summary>
     private async Task<Outcome> ReportAsync(bool isCertain, bool mustWait = false, Verdict? failure = null)

@@ -79,7 +79,8 @@ internal sealed partial class Work
     /// <summary>Lets the messages travel with the commit, under reserved IDs.</summary>
     private async Task<SendResult> SendReservedAsync(Session to, Sending sending)
     {
-        var messages = await MustSucceedAsync("a send", Bodies.StageAsync(to, sending.Copies)).ConfigureAwait(false);
+        var stage = Bodies.StageAsync(to, sending.Copies, sending.Row);
+        var messages = await MustSucceedAsync("a send", stage).ConfigureAwait(false);
         var ids = messages.ConvertAll(_ => reservedIds!.Dequeue());
         lastSends.InsertRange(orderedSends, messages.Zip(ids, (each, id) => each.Text(Wire.NewMessage.ReservedId, id)));
         orderedSends += messages.Count;

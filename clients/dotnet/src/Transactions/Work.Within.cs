@@ -6,6 +6,9 @@ internal sealed partial class Work
 {
     private const string Within = "the work within the database's transaction";
 
+    private const string RowsMayBeStored = "Later rows may be stored, so any received messages are dead-lettered; run "
+        + "all statements in that transaction, and let its errors end the work";
+
     /// <summary>MariaDB and MySQL refuse this in a transaction. Outside of one it has no effect on a writer.</summary>
     private const string OutsideOnly = "SET TRANSACTION READ WRITE";
 
@@ -65,7 +68,7 @@ internal sealed partial class Work
     public async Task<T> WithinAsync<T>(
         string resource, Func<string, Task> execute, Func<Task<T>> body, CancellationToken token, Anchor? anchor = null)
     {
-        await OpenAsync(resource, Open, token, anchor).ConfigureAwait(false);
+        await OpenAsync(resource, Open, Write, token, anchor).ConfigureAwait(false);
         inEnclosure = execute;
         var result = default(T)!;
         await DoomOnErrorAsync(async () =>
@@ -87,6 +90,8 @@ internal sealed partial class Work
         return result;
 
         Task Open(Enlisted enlisted) => anchor?.OpenAsync(enlisted) ?? enlisted.OpenAsync(execute);
+
+        Task<bool> Write(List<string> row) => HandfastClient.WithResultAsync(Enclosure.RunAsync(execute, row));
     }
 
     /// <summary>The same as the whole transaction, whose end waits for no outcome.</summary>
@@ -123,7 +128,8 @@ internal sealed partial class Work
     }
 
     /// <summary>Enlists the resource, and lets <paramref name="open"/> run the opening statements.</summary>
-    public Task OpenAsync(string resource, Func<Enlisted, Task> open, CancellationToken token, Anchor? anchor = null) =>
+    public Task OpenAsync(
+        string resource, Func<Enlisted, Task> open, WriteRow write, CancellationToken token, Anchor? anchor = null) =>
         DoomOnErrorAsync(async () =>
         {
             Enlisted enlisted;
@@ -138,6 +144,7 @@ internal sealed partial class Work
             }
             await open(enlisted).ConfigureAwait(false);
             enclosure!.IsOpened = true;
+            AddRowWriter(enlisted, write);
             // A rollback during the insert may have found no marker row, and returned the messages.
             await InTurnAsync(EnterAsync, token).ConfigureAwait(false);
         });
@@ -305,8 +312,7 @@ internal sealed partial class Work
 
     private RolledBackException Reject(Exception cause)
     {
-        var text = $"{EndedEarly}, or has not run its statements. Later rows may be stored, so any received messages "
-            + "are dead-lettered; run all statements in that transaction, and let its errors end the work";
+        var text = $"{EndedEarly}, or has not run its statements. {RowsMayBeStored}";
         enclosure!.Verdict = new(Blame.Reject, text);
         return new(text, Id, isRetryable: false, cause);
     }

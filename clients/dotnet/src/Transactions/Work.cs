@@ -186,9 +186,10 @@ internal sealed partial class Work(
     }
 
     public Task<SendResult> SendAsync(string? remote, Sending sending, CancellationToken token) =>
-        InTurnAsync(async stop =>
+        InSendTurnAsync(remote, async (target, row, stop) =>
         {
-            var (to, named) = await BeginAsync(remote, stop).ConfigureAwait(false);
+            var (to, named) = target;
+            sending.Row = row;
             if (sending.MayTravelWithCommit && reservedIds?.Count >= sending.Copies.Count)
             {
                 return await SendReservedAsync(to, sending).ConfigureAwait(false);
@@ -201,23 +202,31 @@ internal sealed partial class Work(
         }, token);
 
     public Task<Fields?> SendWithCommitAsync(List<OutgoingMessage> copies, CancellationToken token) =>
-        InTurnAsync(async stop =>
+        InSendTurnAsync(null, async (target, row, _) =>
         {
-            var (to, _) = await BeginAsync(null, stop).ConfigureAwait(false);
-            lastSends.AddRange(await MustSucceedAsync("a send", Bodies.StageAsync(to, copies)).ConfigureAwait(false));
+            var stage = Bodies.StageAsync(target.Session, copies, row);
+            lastSends.AddRange(await MustSucceedAsync("a send", stage).ConfigureAwait(false));
             return await FlushIfFullAsync(copies).ConfigureAwait(false);
+        }, token);
+
+    public Task<Fields> ReplyAsync(string? remote, Proto request, OutgoingMessage reply, CancellationToken token) =>
+        InSendTurnAsync(remote, async (target, row, _) =>
+        {
+            var (to, named) = target;
+            await FlushOrderedAsync().ConfigureAwait(false);
+            var staged = await MustSucceedAsync("a reply", Bodies.StageAsync(to, [reply], row)).ConfigureAwait(false);
+            request.Messages(Wire.SendReply.Message, staged).Message(Wire.SendReply.Transaction, named);
+            return await MustSucceedAsync("a reply", to.AskAsync(Ask.SendReply, request)).ConfigureAwait(false);
         }, token);
 
     /// <summary>Sends a request with the transaction in the field <paramref name="transaction"/>.</summary>
     public Task<Fields> AskAsync(
-        string? remote, string call, Ask ask, MessageField transaction, Func<Session, Task<Proto>> build,
-        CancellationToken token) =>
+        string? remote, string call, Ask ask, MessageField transaction, Proto request, CancellationToken token) =>
         InTurnAsync(async stop =>
         {
             var (to, named) = await BeginAsync(remote, stop).ConfigureAwait(false);
             await FlushOrderedAsync().ConfigureAwait(false);
             var mayBeRefused = !IsGroup && ask == Ask.CancelMessage;
-            var request = await WatchAsync(call, build(to), mayBeRefused).ConfigureAwait(false);
             return await WatchAsync(call, to.AskAsync(ask, request.Message(transaction, named)), mayBeRefused)
                 .ConfigureAwait(false);
         }, token);
@@ -237,6 +246,7 @@ internal sealed partial class Work(
                 : branch.JoinAsync(level);
             await MustSucceedAsync(call, HandfastClient.WithResultAsync(join)).ConfigureAwait(false);
             databases.Add(branch);
+            AddRowWriter(enlisted, statements => HandfastClient.WithResultAsync(branch.RunAsync(statements)));
             return branch.Transaction;
         }, token);
 
@@ -549,6 +559,8 @@ internal sealed partial class Work(
         return new(session, Id, databases, remotes, enclosure, hasBatch, isShared, Describe)
         {
             IsBlameless = IsGroup && cancellation?.Blame != Blame.Unknown,
+            SendRows = SendRows,
+            Rejection = rejection,
         };
     }
 

@@ -26,6 +26,9 @@ public static class Ambient
     /// Makes the scope's sends and receives commit with the transaction that a database's driver has in the scope. Call
     /// it before the first write. Connections with the same settings may then open and close, one at a time.
     /// </summary>
+    /// <remarks>
+    /// A savepoint undoes a send only if a connection that was passed here is open at the send, without a reader.
+    /// </remarks>
     /// <param name="resource">The name under which the database is registered, without two-phase commit.</param>
     /// <param name="connection">
     /// It must be closed, and is then opened and closed again, or it must have been opened inside the scope.

@@ -14,6 +14,9 @@ internal sealed class EnlistedDatabase(string resource, DbConnection connection,
     private const string Remedy = "open the connection inside the scope, and let its driver enlist";
     private const string TooLate = "was not enlisted, because the scope has timed out or was rolled back";
 
+    /// <summary>The connections that the program has passed to <see cref="Ambient"/>.</summary>
+    private volatile DbConnection[] given = [connection];
+
     /// <summary>A closed copy of the connection, which the program may dispose of before the prepare.</summary>
     private DbConnection? spare;
     private Enlisted? enlisted;
@@ -97,6 +100,26 @@ internal sealed class EnlistedDatabase(string resource, DbConnection connection,
         }
     }
 
+    public void Add(DbConnection other) => given = [.. given.Union([other])];
+
+    /// <summary>
+    /// Writes a send row if a given connection is open and free. The copy cannot: while the program has an unknown
+    /// connection open, the copy would get a second session, and that fails the scope.
+    /// </summary>
+    public async Task<bool> WriteRowAsync(List<string> statements)
+    {
+        try
+        {
+            return Array.Find(given, IsOpen) is { } open
+                && await RunUnlessBusyAsync(open, statements).ConfigureAwait(false);
+        }
+        catch (DbException) when (transaction.TransactionInformation.Status == TransactionStatus.Aborted)
+        {
+            // As a cause, the refusal would count as a hidden rollback.
+            throw new TransactionAbortedException("the scope has timed out or was rolled back during a send");
+        }
+    }
+
     /// <summary>Precedes the driver's rollback. Returns false if the program can still write after that.</summary>
     public bool TryFence()
     {
@@ -143,7 +166,7 @@ internal sealed class EnlistedDatabase(string resource, DbConnection connection,
         {
             if ((new Sql(connection).IsOpen ? connection : TryOpen(copy)) is { } open)
             {
-                await ExecuteUnlessBusyAsync(open, statement).ConfigureAwait(false);
+                await RunUnlessBusyAsync(open, [statement]).ConfigureAwait(false);
             }
         }
         finally
@@ -159,16 +182,31 @@ internal sealed class EnlistedDatabase(string resource, DbConnection connection,
         Interlocked.Exchange(ref fence, null)?.Dispose();
     }
 
-    private static async Task ExecuteUnlessBusyAsync(DbConnection open, string statement)
+    private static bool IsOpen(DbConnection candidate)
+    {
+        try
+        {
+            return new Sql(candidate).IsOpen;
+        }
+        catch (ObjectDisposedException)
+        {
+            // System.Data.SQLite has no state after its disposal.
+            return false;
+        }
+    }
+
+    private static async Task<bool> RunUnlessBusyAsync(DbConnection open, List<string> statements)
     {
         var sql = new Sql(open);
         try
         {
-            await sql.ExecuteAsync(statement).ConfigureAwait(false);
+            await sql.RunAsync(statements).ConfigureAwait(false);
+            return true;
         }
         catch (Exception error) when (sql.IsOpen && DatabaseError.IsOutOfTurn(error))
         {
             // The program has left a reader open. A driver may throw the same type for a connection that it has lost.
+            return false;
         }
     }
 

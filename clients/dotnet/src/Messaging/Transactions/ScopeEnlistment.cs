@@ -134,6 +134,7 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
         {
             if (!Work.HasEnded && resource.Equals(database?.Resource, StringComparison.OrdinalIgnoreCase))
             {
+                database!.Add(connection);
                 return;
             }
             var enlisting = new EnlistedDatabase(resource, connection, transaction);
@@ -146,7 +147,7 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
             }
             try
             {
-                Work.Run(own => own.Work.OpenAsync(resource, enlisting.OpenAsync, CancellationToken.None));
+                Work.Run(own => own.Work.OpenAsync(resource, enlisting.OpenAsync, enlisting.WriteRowAsync, default));
             }
             catch (MessageQueueException error) when (ExplainRefusedEnlist(resource, error) is { } text)
             {
