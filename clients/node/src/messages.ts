@@ -74,7 +74,7 @@ export function draftOf(given: Sendable, key: string): Draft {
   };
   const options = DELIVERY.some((name) => message[name] !== undefined) ? deliveryOptionsOf(message) : undefined;
   const body = asBytes("body", message.body);
-  return { queue: "", body, orderKey: ownKey || key, properties, options, reservedId: "" };
+  return { queue: "", body, orderKey: ownKey || key, properties, options, reservedId: "", sendRow: 0 };
 }
 
 export function asOrderKey(value: unknown): string {

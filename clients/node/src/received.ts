@@ -176,7 +176,7 @@ export class Received {
     const signedFor = optional("signedFor", asOptions("verify", options, ["signedFor"]).signedFor, asQueue);
     const [signature, queue] = [this.signature(), signedFor ?? this.queue.replace(/\+(?:later|journal)$/, "")];
     const message = { queue, properties: this.#properties, body: this.#wholeBody(), orderKey: this.key ?? "" };
-    checkSignature(signature, key, { ...message, reservedId: "" });
+    checkSignature(signature, key, { ...message, reservedId: "", sendRow: 0 });
     const signedAt = new Date(Math.min(Number(signature.time), TIME_MAX));
     return { name, keyId: key.id, nonce: signature.nonce, signedAt };
   }

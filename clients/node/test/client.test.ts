@@ -1339,3 +1339,99 @@ test("close ends the waits and lets transactions finish, and the process exits",
   assert.equal(stdout, "the client is closed\n".repeat(2));
   await assertStored([[0, 0], [0, 0]], 0);
 });
+
+/** Takes the texts that were sent to the queue. */
+async function takeSent(): Promise<string[]> {
+  await eventually(() => servers.run("transaction", "list", "--output", "json").trim() === "[]");
+  const texts = (await hf.peek(queue)).map(({ text }) => text);
+  await hf.purgeQueue(queue);
+  return texts.filter((text) => text !== "order");
+}
+
+test("a send does not disturb an open cursor, stream or iterator", async (t) => {
+  const three = "select 'a' as body union all select 'b' union all select 'c'";
+  const sendAll = async (tx: Transaction, rows: AsyncIterable<unknown> | Iterable<unknown>): Promise<void> => {
+    for await (const row of rows) {
+      await tx.send(queue, (row as { body: string }).body);
+    }
+  };
+  async function* read(db: pg.PoolClient): AsyncGenerator {
+    const cursor = db.query(new Cursor(three));
+    for (let rows = await cursor.read(1); rows.length > 0; rows = await cursor.read(1)) {
+      yield* rows;
+    }
+  }
+  const knex = createKnex({ client: "mysql2", connection: databases.mariadb });
+  t.after(() => knex.destroy());
+  // The stream stays open only if it is larger than the buffers.
+  const large = "select char(96 + seq using utf8) as body, repeat('x', 4000000) from seq_1_to_3";
+  const programs: ((tx: Transaction) => Promise<unknown>)[] = [
+    async (tx) => sendAll(tx, read(await tx.join("postgres", pool))),
+    async (tx) => sendAll(tx, (await tx.join("sqlite", sqlite)).prepare(three).iterate()),
+    (tx) => knex.transaction((db) =>
+      tx.within("mariadb", (sql) => db.raw(sql), () => sendAll(tx, db.raw(large).stream({ highWaterMark: 1 })))),
+    async (tx) => {
+      sqlite.exec("begin immediate");
+      await tx.within("sqlite", (sql) => sqlite.exec(sql), () => sendAll(tx, sqlite.prepare(three).iterate()));
+      sqlite.exec("commit");
+    },
+  ];
+  for (const program of programs) {
+    await hf.transaction(program);
+    assert.deepEqual(await takeSent(), ["a", "b", "c"]);
+  }
+  const undo = async (tx: Transaction): Promise<void> => {
+    const db = await tx.join("postgres", pool);
+    await db.query("savepoint s");
+    await sendAll(tx, read(db));
+    await db.query("rollback to s");
+  };
+  await assert.rejects(hf.transaction(undo), /read the rows first/);
+  assert.deepEqual(await takeSent(), []);
+});
+
+test("a savepoint that a concurrent task has just set undoes no send", async () => {
+  for (const [name, source] of [["postgres", pool], ["mariadb", mariadb]] as const) {
+    await hf.transaction(async (tx) => {
+      const db = (await tx.join(name, source)) as Connection;
+      const attempt = execute(db, "savepoint s").then(() => execute(db, "rollback to savepoint s"));
+      await Promise.all([attempt, tx.send(queue, "beside")]);
+    });
+    assert.deepEqual(await takeSent(), ["beside"]);
+  }
+});
+
+test("concurrent nested transactions of Knex lose no send at MariaDB and SQLite", async (t) => {
+  const configs = {
+    mariadb: { client: "mysql2", connection: databases.mariadb },
+    sqlite: { client: "better-sqlite3", connection: { filename: sqlite.name }, useNullAsDefault: true },
+  };
+  for (const [name, config] of Object.entries(configs)) {
+    const knex = createKnex(config);
+    t.after(() => knex.destroy());
+    await knex.transaction((db) => hf.within(name, (sql) => db.raw(sql), (tx) =>
+      Promise.allSettled(["a", "bad", "b", "bad", "bad", "c"].map(async (body) => {
+        await db.transaction(async (inner) => {
+          await tx.send(queue, `${body} inside`);
+          await inner("booking").insert({ body });
+        });
+        await tx.send(queue, `${body} after`);
+      }))));
+    const expected = ["a", "b", "c"].flatMap((body) => [`${body} after`, `${body} inside`]);
+    assert.deepEqual((await takeSent()).sort(), expected);
+  }
+});
+
+test("a synchronous transaction of better-sqlite3 undoes the sends that it has started", async () => {
+  await hf.transaction(async (tx) => {
+    const [db, sends] = [await tx.join("sqlite", sqlite), [] as Promise<string>[]];
+    const book = db.transaction((body: string) => {
+      sends.push(tx.send(queue, body), tx.send(queue, body));
+      db.prepare("insert into booking values (?)").run(body);
+    });
+    assert.throws(() => { book("bad"); });
+    book("good");
+    await Promise.all(sends);
+  });
+  assert.deepEqual(await takeSent(), ["good", "good"]);
+});

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { after, beforeEach, describe, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
 import { ignore } from "../src/concurrency.js";
 import { Handfast, Worker } from "../src/index.js";
@@ -12,6 +13,8 @@ import { eventually, loggingWorker, startServers } from "./servers.js";
 
 /** An open transaction of the framework. */
 export interface Open {
+  /** The framework's own object. */
+  own: unknown;
   execute: Execute;
   insert(body: string): PromiseLike<unknown>;
   /** Runs a nested transaction, which is a savepoint. */
@@ -127,6 +130,17 @@ function testFailuresOfTheBody(db: Framework): void {
     await assertStored({ rows: ["later"], dead: ["lamp"] });
   });
 
+  test("a send after a ROLLBACK in the body dead-letters too", async () => {
+    const goOn = async (tx: Transaction, open: Open): Promise<void> => {
+      await open.execute("ROLLBACK");
+      await open.insert("later");
+      await tx.send("shipments", "later");
+    };
+    const run = (tx: Transaction) => db.transaction((open) => work(tx, open, () => goOn(tx, open)));
+    await assert.rejects(withOrder(run), { name: "EndedByProgram" });
+    await assertStored({ rows: ["later"], dead: ["lamp"] });
+  });
+
   test("a function that runs on the pool fails before the body, and counts nothing", async () => {
     const onPool = withOrder((tx) => db.transaction((open) => work(tx, open, fail, db.executeOnPool)));
     await assert.rejects(onPool, { name: "JoinError", message: /in an open transaction/ });
@@ -143,6 +157,86 @@ function testEndsOfTheFramework(db: Framework): void {
       });
     await assert.rejects(withOrder(undo), { name: "RolledBack" });
     await assertStored({ counts: [[0, 1]], rows: ["own"] });
+  });
+}
+
+function testSavepoints(db: Framework, title: string): void {
+  /** Runs a handler once. The worker gets the framework's own transaction. */
+  const handle = async (handler: (tx: Transaction, open: Open) => Promise<unknown>): Promise<void> => {
+    const [worker] = loggingWorker(hf);
+    let opened: Open | undefined;
+    const shop: Adapter<unknown> = (run) =>
+      db.transaction((open) => run((opened = open).own, open.execute)) as Promise<Handled<unknown>>;
+    worker.handler("orders", { within: { shop } }, async (tx) => {
+      worker.stop();
+      await handler(tx, opened ?? assert.fail());
+    });
+    await worker.run();
+  };
+
+  test("a nested transaction undoes its sends", async () => {
+    await handle(async (tx, open) => {
+      for (const line of ["a", "bad", "b"]) {
+        await open.nest(async (inner) => {
+          await inner.nest(() => Promise.all([1, 2].map((part) => tx.send("shipments", `${line}${part}`))));
+          await inner.insert(line);
+        }).catch(ignore);
+      }
+      await tx.send("shipments", "last");
+    });
+    await assertStored({ rows: ["a", "b"], shipments: ["a1", "a2", "b1", "b2", "last"] });
+  });
+
+  // Kysely sets savepoints by hand, so nothing shows which task is inside.
+  if (title === "Kysely") {
+    return;
+  }
+  test("the nested transaction of another task undoes no send", async () => {
+    await handle(async (tx, open) => {
+      const [entered, sent] = [Promise.withResolvers<unknown>(), Promise.withResolvers<unknown>()];
+      const before = tx.send("shipments", "before");
+      const failing = open.nest(async () => {
+        await tx.send("shipments", "inside").then(entered.resolve);
+        await sent.promise.then(fail);
+      });
+      const beside = entered.promise.then(() => tx.send("shipments", "beside")).then(sent.resolve);
+      await Promise.all([before, assert.rejects(failing, BUG), beside]);
+    });
+    await assertStored({ shipments: ["before", "beside"] });
+  });
+
+  // The other frameworks do not let concurrent nested transactions take turns.
+  if (title !== "Knex") {
+    return;
+  }
+  const lines = ["a", "bad", "b", "bad", "bad", "c", "d", "bad"];
+  const bookAll = (tx: Transaction, open: Open, pause: () => unknown) =>
+    Promise.allSettled(lines.map(async (line) => {
+      await open.nest(async (inner) => inner.insert(line));
+      await pause();
+      await tx.send("shipments", line);
+    }));
+
+  for (const [when, pause] of [["at once", ignore], ["later", () => sleep(1)]] as const) {
+    test(`concurrent branches that send ${when} after their nested transactions lose nothing`, async () => {
+      await withOrder((tx) =>
+        db.transaction((open) => tx.within("shop", open.execute, () => bookAll(tx, open, pause))));
+      await assertStored({ rows: ["a", "b", "c", "d"], shipments: ["a", "b", "c", "d"] });
+    });
+  }
+
+  test("concurrent branches that send inside of their nested transactions ship what they book", async () => {
+    await handle((tx, open) => Promise.allSettled(lines.map((line) =>
+      open.nest((inner) => Promise.all([inner.insert(line), tx.send("shipments", line)])))));
+    await assertStored({ rows: ["a", "b", "c", "d"], shipments: ["a", "b", "c", "d"] });
+  });
+
+  test("a rollback that cannot undo a send fails the transaction", async () => {
+    const undo = (tx: Transaction, open: Open) => open.nest((inner) => bookAll(tx, inner, ignore).then(fail));
+    const run = (tx: Transaction) =>
+      db.transaction((open) => tx.within("shop", open.execute, () => assert.rejects(undo(tx, open), BUG)));
+    await assert.rejects(withOrder(run), /cannot undo a send/);
+    await assertStored({ counts: [[0, 1]] });
   });
 }
 
@@ -274,6 +368,7 @@ export function testFramework(title: string, file: string, open: Opener): void {
     });
     testFailuresOfTheBody(db);
     testEndsOfTheFramework(db);
+    testSavepoints(db, title);
     testWorker(db);
   });
 }

@@ -3,6 +3,7 @@ import type { RunHandler } from "../src/index.js";
 import { testFramework, type Open } from "./events.js";
 
 const openOf = (t: Knex.Transaction): Open => ({
+  own: t,
   execute: (sql) => t.raw(sql),
   insert: (body) => t("booking").insert({ body }),
   nest: (run) => t.transaction((inner) => run(openOf(inner))),

@@ -5,6 +5,7 @@ import { EndedByProgram, HandfastError, JoinError, JoinMisuse, textOf, withAdvic
 import { DatabaseErrorStep as Step, type Resource, type Script } from "../generated/wire.js";
 import { classify } from "../transactions/blame.js";
 import type { Begun } from "../transactions/work.js";
+import type { Connection } from "./drivers.js";
 import { answerOf, type Database } from "./facts.js";
 import type { Loan } from "./loan.js";
 import type { PostgresErrors } from "./postgres-errors.js";
@@ -90,7 +91,8 @@ export abstract class Branch {
   /** The error of a statement whose arguments the driver has refused by itself. */
   badValue: unknown;
   readonly errors: PostgresErrors | undefined;
-  /** SQLite has none. */
+  /** SQLite has neither of these. */
+  readonly observed: Connection | undefined;
   readonly loan: Loan | undefined;
   /** Handfast has committed, prepared or rolled back there. */
   protected isEnded = false;
@@ -113,6 +115,15 @@ export abstract class Branch {
   }
 
   abstract get isClosedByProgram(): boolean;
+
+  get rowSql(): string {
+    return this.joining.fill(this.joining.script.send).join("; ");
+  }
+
+  /** Runs the statement of a send row as one of the application. */
+  writeRow(sql: string): Promise<unknown> {
+    return (this.connection as { query(sql: string): Promise<unknown> }).query(sql);
+  }
 
   /** Checks the connection and the database, and begins the transaction there. A failure releases the connection. */
   async start(): Promise<this> {

@@ -91,6 +91,11 @@ export function isBadValue(error: unknown): boolean {
   return BAD_VALUE.test(firstText(fieldsOf(error).message));
 }
 
+/** Whether better-sqlite3 has refused a statement because an iterator is open. */
+export function isIterating(error: unknown): boolean {
+  return firstText(fieldsOf(error).message).endsWith("connection is busy executing a query");
+}
+
 /** Whether TypeORM has given up the connection, which it does after its rollback and after the connection's loss. */
 export function isReleased(error: unknown): boolean {
   return RELEASED.test(firstText(fieldsOf(error).name));

@@ -1,6 +1,7 @@
 // Runs a branch on a connection of mysql2/promise.
-import type { Duplex } from "node:stream";
+import type { Socket } from "node:net";
 import { Branch, overriding, type Joining } from "./branch.js";
+import { observeConnection, type Connection } from "./drivers.js";
 import { answerOf } from "./facts.js";
 import { Loan, type Lendable } from "./loan.js";
 
@@ -12,7 +13,7 @@ export interface MysqlConnection {
   /** The connection of the callback interface. */
   connection: Lendable & {
     config: { multipleStatements?: boolean };
-    stream: Duplex;
+    stream: Socket;
     destroy(): void;
     addCommand(command: unknown): unknown;
     _closing?: boolean;
@@ -28,6 +29,7 @@ export class MysqlBranch extends Branch {
   override readonly database = "mysql";
   override readonly connection: object;
   override readonly loan: Loan;
+  override readonly observed: Connection;
   /** The commands that the connection has queued, whoever has given them. */
   #commands = 0;
 
@@ -38,6 +40,7 @@ export class MysqlBranch extends Branch {
   ) {
     super(joining);
     this.loan = new Loan(joining, client.connection, isBorrowed);
+    observeConnection((this.observed = client.connection));
     const add = client.connection.addCommand.bind(client.connection);
     this.loan.replace("addCommand", { value: (command: unknown) => (this.#commands++, add(command)), writable: true });
     const guarded = (statement: Statement): Statement =>

@@ -1,10 +1,11 @@
 // Runs a branch on a client of pg. The client's own `query` is replaced, because an ORM may hold the client itself.
 import type { EventEmitter } from "node:events";
-import type { Duplex } from "node:stream";
+import type { Socket } from "node:net";
 import { callbackify, promisify } from "node:util";
 import { afterwards } from "../concurrency.js";
 import { JoinMisuse } from "../errors.js";
 import { Branch, COMMIT_WITHIN, overriding, type Joining } from "./branch.js";
+import { observeConnection } from "./drivers.js";
 import { Loan, type Lendable } from "./loan.js";
 import { PostgresErrors } from "./postgres-errors.js";
 
@@ -12,13 +13,13 @@ type Callback = (error: unknown, result?: unknown) => void;
 
 export interface PgClient extends Lendable {
   /** Emits each message of the server. */
-  connection: EventEmitter & { stream: Duplex };
+  connection: EventEmitter & { stream: Socket };
   query(...given: unknown[]): unknown;
   /** Older versions of pg lack this. */
   getTransactionStatus?(): string | null;
   readyForQuery?: boolean;
   /** The queries that wait for the running one. Older versions of pg have the second name. */
-  _queryQueue?: unknown[];
+  _queryQueue?: object[];
   queryQueue?: unknown[];
   /** `end` was called. */
   _ending?: boolean;
@@ -30,6 +31,7 @@ export class PostgresBranch extends Branch {
   override readonly connection: object;
   override readonly errors: PostgresErrors;
   override readonly loan: Loan;
+  override readonly observed: PgClient;
   /** The driver's own `query`. */
   readonly #query: (...given: unknown[]) => unknown;
   #isLent = true;
@@ -42,6 +44,7 @@ export class PostgresBranch extends Branch {
     super(joining);
     this.loan = new Loan(joining, client, isBorrowed);
     this.errors = PostgresErrors.of(client.connection);
+    observeConnection((this.observed = client));
     this.#query = client.query.bind(client);
     const query = (...given: unknown[]): unknown => this.#queryOfApplication(given);
     this.connection = overriding(client, Object.assign(this.refusing("connect", "end"), { query }));

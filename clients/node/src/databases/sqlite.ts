@@ -61,6 +61,10 @@ export class SqliteBranch extends Branch {
     return !this.db.open;
   }
 
+  override writeRow(sql: string): Promise<void> {
+    return Promise.try(() => { this.#guard(() => { this.#despiteIterators(sql); }); });
+  }
+
   protected override get isOutsideTransaction(): boolean {
     return !this.db.inTransaction;
   }

@@ -76,12 +76,13 @@ export class Ending {
 
   /** Prepares `within` with the last sends. Returns the closing SQL, or undefined if the marker row is absent. */
   async prepare(within: Within): Promise<string[] | undefined> {
-    const { session, id: gtrid, queues, joins: { branches } } = this.work;
+    const { session, id: gtrid, queues, rows, joins: { branches } } = this.work;
     await this.#finishBranches();
     const prepared = branches.map((branch) => branch.name);
+    const commit = { gtrid, prepared, messages: queues.unsent.drafts, sendRows: rows.written };
     let reply: Reply;
     try {
-      reply = await session.exchange({ commit: { gtrid, prepared, messages: queues.unsent.drafts } }, ANSWERED_WITHIN);
+      reply = await session.exchange({ commit }, ANSWERED_WITHIN);
     } catch (error) {
       if (isRefused(error, RefusalCode.MARKER_ABSENT)) {
         // A program that has rolled the database back may end the transaction before the probe decides the blame. The
@@ -191,7 +192,7 @@ export class Ending {
   }
 
   async #commit(): Promise<Outcome> {
-    const { session, id: gtrid, queues, joins: { branches, remotes, isShared, unenlisted } } = this.work;
+    const { session, id: gtrid, queues, rows, joins: { branches, remotes, isShared, unenlisted } } = this.work;
     const last = branches.find((branch) => branch.isLast);
     // Another queue manager can only record the blame before it prepares, so a failure must be found first (P22).
     const isBeside = last && !last.hasEarlyMarker && branches.length === 1 && remotes.length === 0 && !isShared;
@@ -199,7 +200,7 @@ export class Ending {
       await this.#finishBranches();
     }
     const prepared = branches.filter((branch) => branch !== last).map((branch) => branch.name);
-    const commit = { gtrid, prepared, messages: queues.unsent.drafts, joining: unenlisted };
+    const commit = { gtrid, prepared, messages: queues.unsent.drafts, joining: unenlisted, sendRows: rows.written };
     const request = (this.#request = session.exchange({ commit }, ANSWERED_WITHIN));
     if (isBeside) {
       request.catch(ignore);

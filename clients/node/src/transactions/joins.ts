@@ -47,6 +47,7 @@ export class Joins {
         joinDatabase(new Joining(resource, script ?? refuseJoin(resource), begun, isolation), source),
       );
       this.branches.push(branch);
+      work.rows.add(branch);
       this.#revokeUnlessEnded(branch);
       return branch.connection;
     });

@@ -132,7 +132,7 @@ export class QueueCalls {
     const outgoing = new Outgoing(asQueues("queue", queue), messages, options);
     const isGroup = this.work.worker?.isGroup;
     const mayTravelWithCommit = isGroup && once === undefined && !options.wait;
-    const call = this.work.turns.run(async () => {
+    const call = this.work.rows.around(outgoing.copies, async () => {
       const target = await this.#target(remote);
       const reserved = mayTravelWithCommit ? this.unsent.addWithIds(outgoing.copies) : undefined;
       if (reserved) {
@@ -153,7 +153,7 @@ export class QueueCalls {
   async sendWithCommit(queue: string, message: Sendable, options: ScheduleOptions): Promise<void> {
     asOptions("sendWithCommit", options, SCHEDULE_OPTIONS);
     const outgoing = new Outgoing(asQueues("queue", queue), [message], options);
-    const call = this.work.turns.run(async () => {
+    const call = this.work.rows.around(outgoing.copies, async () => {
       const target = await this.#target(undefined);
       this.unsent.addLast(outgoing.copies);
       if (this.unsent.isFull) {
@@ -176,7 +176,7 @@ export class QueueCalls {
     };
     const [queue, destinations] = [isSigned ? (responseQueue ?? "") : "", responseQueue ? [responseQueue] : []];
     const outgoing = new Outgoing([queue], [message], options, address, destinations);
-    const call = this.refusable("a reply", remote, async ({ session, transaction }) => {
+    const send = async ({ session, transaction }: Target): Promise<string | null> => {
       if (responseQueue === null) {
         return null;
       }
@@ -185,7 +185,9 @@ export class QueueCalls {
       const ids = sent.ids.length > 0 ? idsOf(sent, 1) : [];
       outgoing.span?.noteIds(ids);
       return ids[0] ?? null;
-    });
+    };
+    const drafts = responseQueue === null ? [] : outgoing.copies;
+    const call = this.work.rows.around(drafts, async () => this.#request("a reply", await this.#target(remote), send));
     return outgoing.traced(call, this.work);
   }
 

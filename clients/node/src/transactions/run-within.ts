@@ -30,6 +30,7 @@ export async function runWithin<T, Handle>(
     await part.open(await work.call(() => work.turns.run(() => part.enlist())));
     // A rollback during the opening SQL may have found no marker row, and returned the messages.
     work.checkActive();
+    work.rows.add(part);
     const result = await part.watch.run(async () => {
       const returned = await part.guard(() => body(tx));
       part.watch.needsCheck ||= (work.isBusy || work.fault !== undefined) && !part.needsClosing;

@@ -62,7 +62,10 @@ export class Queues {
     return this.#work.call(() => this.#work.queues.receiveAt(this.#remote, queue, place));
   }
 
-  /** Sends a message with the commit, and returns its ID. After a failed send or move, only a rollback is left. */
+  /**
+   * Sends a message with the commit, and returns its ID. It writes a row in each database that has joined, so a
+   * rollback to a savepoint undoes it. After a failed send or move, only a rollback is left.
+   */
   send(queue: string, message: Sendable, options: TransactionSendOptions = {}): Promise<string> {
     return this.#work.send(() => this.#work.queues.send(this.#remote, queue, [message], options).then(onlyId));
   }

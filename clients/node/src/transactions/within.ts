@@ -2,16 +2,17 @@
 // supplies the SQL, which inserts the marker row before the work, and later reads what has become of that row.
 import { AsyncResource } from "node:async_hooks";
 import { setImmediate } from "node:timers/promises";
-import { ignore } from "../concurrency.js";
-import { afterEnd, closeSocket, observeDrivers, observers, observeStatements } from "../databases/drivers.js";
-import type { Connection } from "../databases/drivers.js";
+import { afterwards, ignore, unlessAborted, within } from "../concurrency.js";
+import { afterEnd, closeSocket, observeDrivers, observeNesting, observers } from "../databases/drivers.js";
+import { observeStatements, type Connection } from "../databases/drivers.js";
 import { answerOf, conditionOf, databaseOf, isFailedRelease, isReleased, type Database } from "../databases/facts.js";
 import { PostgresErrors } from "../databases/postgres-errors.js";
-import { EndedByProgram, JoinError, RolledBack, textOf } from "../errors.js";
+import { Savepoints } from "../databases/savepoints.js";
+import { EndedByProgram, HandfastError, JoinError, RolledBack, textOf } from "../errors.js";
 import { BlameKind, DatabaseErrorStep as Step, EnlistMarker, type Blame, type Enlisted } from "../generated/wire.js";
 import type { Anchor } from "./anchors.js";
 import { AT_COPY, blame, causesOf, classify, firstErrorOf } from "./blame.js";
-import { runStatement, type Execute } from "./execute.js";
+import { runBesideOthers, runStatement, type Execute } from "./execute.js";
 import { Watch } from "./watch.js";
 import type { Work } from "./work.js";
 
@@ -21,6 +22,10 @@ const LET_ERRORS_LEAVE =
   "let errors of the database leave the body, and check that the function of within runs its SQL";
 const AWAIT_WITHIN =
   "throw instead of calling the ORM's commit or rollback, await within, and put no Promise.race around it";
+/** How long a send row may wait on a connection whose cursors the client cannot see. */
+const UNOBSERVED_WITHIN = 10_000;
+/** The numbers of SQLite, SQL Server and Oracle for a null in a column that takes none. */
+const NULL_REFUSED = ["19", "515", "1400"];
 
 /** Whether a client's `within` or a nested transaction has failed as it does if no transaction is open. */
 function suggestsEnd(error: unknown): boolean {
@@ -63,6 +68,8 @@ export class Within {
   #aborting: Promise<void> | undefined;
   /** The driver's connection on which the opening SQL has run, if that was seen. */
   #connection: Connection | undefined;
+  /** Has the savepoints of postgres.js. A row counts as placed there when it has been written. */
+  #standIn: Connection | undefined;
   /** What the body's further statements on that connection throw. */
   #refusal: Error | undefined;
 
@@ -116,6 +123,41 @@ export class Within {
       const problem = errorAtCopy(cause) ?? `${textOf(cause)}; ${verdict?.advice ? verdict.advice : remedy}`;
       throw new JoinError(`${this.name} cannot join: ${problem}`, { cause });
     }
+  }
+
+  get observed(): Connection | undefined {
+    return this.#connection ?? this.#standIn;
+  }
+
+  /** Takes the ORM's transaction that a worker's adapter has given, in order to see its nested ones. */
+  follow(orm: { constructor?: { prototype: unknown }; savepoint?: unknown; unsafe?: unknown }): void {
+    // Prisma's proxy hides its prototype.
+    observeNesting(orm.constructor?.prototype);
+    if (!this.#connection && orm.unsafe && orm.savepoint) {
+      Savepoints.of((this.#standIn = {})).follow(orm as never);
+    }
+  }
+
+  get rowSql(): string {
+    return this.#enlisted?.script?.send.join("; ") ?? "";
+  }
+
+  /** The statement of a send row violates a constraint if the marker row is gone (P250). */
+  async writeRow(sql: string): Promise<void> {
+    const [{ execute, work }, observer] = [this, observers.getStore() ?? ignore];
+    const writing = this.#context.runInAsyncScope(() => observers.run(observer, runBesideOthers, execute, sql));
+    const late = (): Error =>
+      new HandfastError(`a send has got no turn on the connection to ${this.name}; read the rows of a cursor first`);
+    const ended = afterwards(unlessAborted(writing, [work.interrupt]), () => {
+      if (this.#standIn) {
+        Savepoints.of(this.#standIn).note(sql);
+      }
+    });
+    await within(ended, this.#connection ? work.millisecondsLeft : UNOBSERVED_WITHIN, late).catch((cause: unknown) => {
+      const answers = causesOf(cause).map(answerOf);
+      const isGone = answers.some((it) => it?.sqlstate?.startsWith("23") ?? NULL_REFUSED.includes(it?.number ?? ""));
+      throw isGone ? this.#reject(cause) : cause;
+    });
   }
 
   /** Runs the body so that its statements can be refused, in all branches of its async context. */

@@ -1,5 +1,5 @@
 // One transaction, from its first call to its end. `Work` has the phase, and decides which calls it allows. Its parts
-// do the rest: `QueueCalls`, `Joins`, `Within` and `WorkerPart`, and `Ending` for the commit and the rollback.
+// do the rest: `QueueCalls`, `Joins`, `SendRows`, `Within` and `WorkerPart`, and `Ending` for its end.
 import { Calls, ignore, Interrupt, millisecondsUntil, now, Turns } from "../concurrency.js";
 import type { Server } from "../connection/server.js";
 import type { Session } from "../connection/session.js";
@@ -11,6 +11,7 @@ import { blame, blameFor, NO_BLAME, verdictOf } from "./blame.js";
 import { Ending, type Effect } from "./ending.js";
 import { Joins } from "./joins.js";
 import { QueueCalls } from "./queue-calls.js";
+import { SendRows } from "./send-rows.js";
 import { enclosing, running } from "./unjoined.js";
 import { RetryAfter } from "./verdicts.js";
 import type { Within } from "./within.js";
@@ -46,6 +47,7 @@ export class Work {
   lastError: unknown;
   readonly queues = new QueueCalls(this);
   readonly joins = new Joins(this);
+  readonly rows = new SendRows(this);
   within: Within | undefined;
   readonly turns = new Turns();
   /** Is aborted if the transaction ends while a call runs, and at a cancellation. */

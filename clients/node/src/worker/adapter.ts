@@ -41,6 +41,7 @@ const refusing = new WeakSet<OrmTransaction>();
 /** Runs a handler with the ORM's transaction. That is flushed afterwards, because lifting the guards may commit. */
 export async function guarded(work: Work, db: unknown, handle: () => Promise<void>): Promise<void> {
   const orm = Object(db) as OrmTransaction;
+  work.within?.follow(Object(db) as object);
   if (typeof orm.commit === "function" && !refusing.has(orm)) {
     refusing.add(orm);
     refuseEnds(orm);

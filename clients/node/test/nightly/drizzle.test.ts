@@ -6,6 +6,7 @@ import { testFramework, type Open } from "../events.js";
 const booking = pgTable("booking", { body: text() });
 
 const openOf = (t: Pick<NodePgDatabase, "execute" | "insert" | "transaction">): Open => ({
+  own: t,
   execute: (sql) => t.execute(sql),
   insert: (body) => t.insert(booking).values({ body }),
   nest: (run) => t.transaction((inner) => run(openOf(inner))),

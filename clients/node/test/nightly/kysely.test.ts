@@ -8,6 +8,7 @@ interface Tables {
 }
 
 const openOf = (t: Kysely<Tables>): Open => ({
+  own: t,
   execute: (text) => sql.raw(text).execute(t),
   insert: (body) => t.insertInto("booking").values({ body }).execute(),
   // The callback of Kysely's `transaction` has no nested ones.

@@ -9,6 +9,7 @@ class Booking extends Model {
 }
 
 const openOf = (t: Knex.Transaction): Open => ({
+  own: t,
   execute: (sql) => t.raw(sql),
   insert: (body) => Booking.query(t).insert({ body }),
   nest: (run) => t.transaction((inner) => run(openOf(inner))),

@@ -3,6 +3,7 @@ import type { RunHandler } from "../../src/index.js";
 import { testFramework, type Open } from "../events.js";
 
 const openOf = (t: postgres.TransactionSql): Open => ({
+  own: t,
   execute: (text) => t.unsafe(text),
   insert: (body) => t`insert into booking (body) values (${body})`,
   nest: (run) => t.savepoint((inner) => run(openOf(inner))),

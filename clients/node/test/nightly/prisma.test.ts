@@ -4,6 +4,7 @@ import type { RunHandler } from "../../src/index.js";
 import { testFramework, type Open } from "../events.js";
 
 const openOf = (t: Prisma.TransactionClient): Open => ({
+  own: t,
   execute: (sql) => t.$executeRawUnsafe(sql),
   insert: (body) => t.booking.create({ data: { body } }),
   nest: (run) => t.$transaction((inner) => run(openOf(inner))),

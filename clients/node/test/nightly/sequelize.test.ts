@@ -15,6 +15,7 @@ testFramework("Sequelize", "nightly/sequelize.test.ts", (url) => {
   const sequelize = new Sequelize(url, { logging: false });
   const Booking = sequelize.define("booking", { body: DataTypes.TEXT }, { freezeTableName: true, timestamps: false });
   const openOf = (transaction: Transaction): Open => Object.assign(transaction, {
+    own: transaction,
     execute: (sql: string) => sequelize.query(sql),
     insert: (body: string) => Booking.create({ body }),
     nest: (run: (inner: Open) => Promise<unknown>) => sequelize.transaction({ transaction }, (it) => run(openOf(it))),

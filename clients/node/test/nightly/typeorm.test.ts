@@ -13,6 +13,7 @@ const Booking = new EntitySchema<{ id: number; body: string }>({
 });
 
 const openOf = (manager: EntityManager): Open => ({
+  own: manager,
   execute: (sql) => manager.query(sql),
   insert: (body) => manager.save(Booking, { body }),
   nest: (run) => manager.transaction((inner) => run(openOf(inner))),
