@@ -38,11 +38,13 @@ pub fn within_sql(resource: &Resource, id: GlobalId, number: u32, caller: Within
     let ends_session = caller.guard().is_some_and(|guard| guard.ends_session);
     let opening = if anchor.is_some() { vec![insert] } else { vec![guard(&cursor, REFUSAL, ends_session), insert] };
     let closing = if anchor.is_some() { close_if_open(&cursor) } else { format!("CLOSE {cursor}") };
-    // The guard shows that the row is in the transaction that has the marker row (P250).
+    // The guard shows that the row is in the transaction that has the marker row (P250). An anchored call that a
+    // rollback has overtaken must not abort the connection's next transaction, and its prepare fails anyway.
+    let (key, outcome) = (send_row_digits(id), format!("'{COMMITTED}' WHERE EXISTS ({find})"));
+    let outcome = if anchor.is_some() { outcome } else { format!("(SELECT {outcome})") };
     let send = vec![format!(
-        "INSERT INTO {} (gtrid, outcome) VALUES (pg_catalog.decode('{}', 'hex'), (SELECT '{COMMITTED}' WHERE EXISTS ({find})))",
-        tables.outcome,
-        send_row_digits(id)
+        "INSERT INTO {} (gtrid, outcome) SELECT pg_catalog.decode('{key}', 'hex'), {outcome}",
+        tables.outcome
     )];
     let script = Script { send, abort: abort(), ..Script::default() };
     WithinSql { opening, closing: vec![closing], probe: probe(resource, id), needs_closing: false, script }

@@ -55,3 +55,18 @@ pub fn found(rows: &[SendRows], locks: &BTreeSet<i64>) -> Vec<GlobalId> {
     }
     found
 }
+
+#[cfg(test)]
+mod tests {
+    use handfast_protocol::marker::Anchor;
+
+    use super::*;
+
+    #[test]
+    fn a_send_is_found_outside_of_the_gaps() {
+        let (id, other) = (Anchor::row(1), Anchor::row(2));
+        let locks = BTreeSet::from([0, 2, 4, 5].map(|number| first_key(id) + number));
+        let rows = [id, other].map(|id| SendRows { id, numbers: 1..7 });
+        assert_eq!(found(&rows, &locks), [send_row(id, 1), send_row(id, 4), id]);
+    }
+}
