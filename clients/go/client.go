@@ -119,6 +119,10 @@ func (c *Client) Peek(ctx context.Context, queue string) ([]Received, error) {
 }
 
 func (c *Client) send(ctx context.Context, header http.Header, queue string, messages []Message) error {
+	return c.postMessages(ctx, header, queuePath(queue)+"/messages", messages)
+}
+
+func (c *Client) postMessages(ctx context.Context, header http.Header, path string, messages []Message) error {
 	if id := header.Get(idempotencyHeader); strings.ContainsFunc(id, unicode.IsControl) {
 		return fmt.Errorf("the id %q must not contain a control character", id[1:len(id)-1])
 	}
@@ -127,7 +131,7 @@ func (c *Client) send(ctx context.Context, header http.Header, queue string, mes
 		return err
 	}
 	header.Set("Content-Type", "application/vnd.handfast+json")
-	_, err = c.server.Do(ctx, api.Request{Path: queuePath(queue) + "/messages", Header: header, Body: body}, nil)
+	_, err = c.server.Do(ctx, api.Request{Path: path, Header: header, Body: body}, nil)
 	return err
 }
 

@@ -88,7 +88,7 @@ func Within[T any](resource string, adapter func(ctx context.Context, run func(T
 				return err
 			}
 			c.enlisted.Store(e)
-			return e.finish(ctx, e.run(ctx, func() error { return work(value) }))
+			return e.finish(ctx, e.run(ctx, func() error { return e.withRows(ctx, func() error { return work(value) }) }))
 		}
 		var failure error
 		hasRun := false

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
+	"net/url"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -33,9 +35,14 @@ type Tx struct {
 	// The server takes one request of a transaction at a time.
 	sending    sync.Mutex
 	failedSend error
+	// rowsAt is the database's transaction, for as long as a handler works in it.
+	rowsAt *enlisted
 }
 
 // Send sends the messages if the transaction commits. After an error it can only roll back.
+//
+// It runs a statement in the handler's transaction of the database, so that a rollback to a savepoint undoes it. So
+// close the rows of a query first. Where the driver forbids concurrent statements, do not run one during a send.
 func (tx *Tx) Send(ctx context.Context, queue string, messages ...Message) error {
 	return tx.send(ctx, http.Header{}, queue, messages)
 }
@@ -52,9 +59,21 @@ func (tx *Tx) send(ctx context.Context, header http.Header, queue string, messag
 	defer tx.sending.Unlock()
 	tx.failedSend = cmp.Or(tx.failedSend, ctx.Err())
 	if tx.failedSend == nil {
-		tx.failedSend = tx.client.send(tx.requestContext(ctx), header, queue, messages)
+		tx.failedSend = tx.sendInTurn(ctx, header, queue, messages)
 	}
 	return tx.failedSend
+}
+
+func (tx *Tx) sendInTurn(ctx context.Context, header http.Header, queue string, messages []Message) error {
+	if tx.rowsAt == nil || len(messages) == 0 {
+		return tx.client.send(tx.requestContext(ctx), header, queue, messages)
+	}
+	row, err := tx.rowsAt.writeRow(ctx)
+	if err != nil {
+		return err
+	}
+	path := fmt.Sprintf("/transactions/%s/messages?queue=%s&row=%d", tx.id, url.QueryEscape(queue), row)
+	return tx.client.postMessages(tx.requestContext(ctx), header, path, messages)
 }
 
 // Stopping returns a channel that is closed when the worker begins to stop. The handler can still commit. A long job

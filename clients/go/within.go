@@ -13,9 +13,9 @@ import (
 
 // enlisted is a transaction of the database, with the server's script for it.
 type enlisted struct {
-	Settings, SQL, Undo, Abort []string
-	RollBack                   []string `json:"roll_back"`
-	Probe                      string
+	Settings, SQL, Send, Undo, Abort []string
+	RollBack                         []string `json:"roll_back"`
+	Probe                            string
 
 	tx       *Tx
 	resource string
@@ -25,6 +25,8 @@ type enlisted struct {
 	// isReleased means that the connection is back in its pool with those settings.
 	isReleased bool
 	comparing  sync.Mutex
+	// rows counts the rows of sends.
+	rows int
 }
 
 func (tx *Tx) enlist(ctx context.Context, resource string, db Execer, query url.Values) (*enlisted, error) {

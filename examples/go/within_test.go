@@ -6,10 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"gorm.io/gorm"
 	"handfast.example/handfast"
 )
 
@@ -32,6 +35,10 @@ func TestEventsInTheHandler(t *testing.T) {
 		"Rollback": {func(_ context.Context, _ *handfast.Tx, db *sql.Tx) error { return db.Rollback() }, returned},
 
 		"a row after a ROLLBACK": {swallow("rollback", later), stored{"later", "dead-letter", blamed}},
+		"a send after a ROLLBACK": {func(ctx context.Context, tx *handfast.Tx, db *sql.Tx) error {
+			_ = swallow("rollback", later)(ctx, tx, db)
+			return tx.Send(ctx, "shipments", handfast.Text("desk"))
+		}, stored{"later", "dead-letter", blamed}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newShop(t, "lamp")
@@ -58,16 +65,65 @@ func TestAnUnusableDatabaseCountsNothing(t *testing.T) {
 	}
 }
 
-func TestASavepointUndoesRowsButNoSends(t *testing.T) {
+func TestASavepointUndoesRowsAndSends(t *testing.T) {
 	s := newShop(t, "lamp")
 	s.runOnce(func(ctx context.Context, tx *handfast.Tx, db *sql.Tx) error {
 		return errors.Join(
 			execute("savepoint own; insert into booking values ('desk')")(ctx, tx, db),
 			tx.Send(ctx, "shipments", handfast.Text("desk")),
-			execute("rollback to own")(ctx, tx, db))
+			tx.SendOnce(ctx, "parcel", "shipments", handfast.Text("chair")),
+			execute("rollback to own")(ctx, tx, db),
+			tx.Send(ctx, "shipments"),
+			tx.SendOnce(ctx, "parcel", "shipments", handfast.Text("chair")))
 	})
 	s.wantRows("lamp")
-	s.wantMessages("shipments", lamp, message{body: "desk"})
+	s.wantMessages("shipments", lamp, message{body: "chair"})
+}
+
+func TestANestedTransactionOfGORMUndoesItsSends(t *testing.T) {
+	s := newShop(t, "lamp")
+	pool, worker := openEmptyDatabase(t), handfast.NewWorker(s.hf)
+	shop := handfast.Within("shop", func(ctx context.Context, run func(*gorm.DB, handfast.Execer) error) error {
+		return pool.WithContext(ctx).Transaction(func(db *gorm.DB) error { return run(db, db.Statement.ConnPool) })
+	})
+	handfast.Handle(worker, "orders", shop, handfast.Options{},
+		func(ctx context.Context, tx *handfast.Tx, _ handfast.Received, db *gorm.DB) error {
+			for _, article := range []string{"bad", "lamp"} {
+				_ = db.Transaction(func(db *gorm.DB) error {
+					return errors.Join(tx.Send(ctx, "shipments", handfast.Text(article)), db.Create(&Booking{article}).Error)
+				})
+			}
+			return nil
+		})
+	must(t, worker.Drain(t.Context()))
+	s.wantStored(done)
+}
+
+func TestASendDuringAQueryNamesTheRemedy(t *testing.T) {
+	s := newShop(t, "lamp")
+	s.runOnce(func(ctx context.Context, tx *handfast.Tx, db *sql.Tx) error {
+		rows, err := db.QueryContext(ctx, "select generate_series(1, 3)")
+		if err != nil {
+			return err
+		}
+		defer rows.Close()
+		wantError(t, tx.Send(ctx, "shipments", handfast.Text("desk")), "read the rows first")
+		return nil
+	})
+	s.wantStored(returned)
+}
+
+func TestConcurrentSendsTakeTurns(t *testing.T) {
+	s := newShop(t, "lamp")
+	s.runOnce(func(ctx context.Context, tx *handfast.Tx, _ *sql.Tx) error {
+		var sends sync.WaitGroup
+		for range 20 {
+			sends.Go(func() { _ = tx.Send(ctx, "shipments", handfast.Text("lamp")) })
+		}
+		sends.Wait()
+		return nil
+	})
+	s.wantMessages("shipments", slices.Repeat([]message{lamp}, 21)...)
 }
 
 func TestASecondRunChangesNothing(t *testing.T) {
