@@ -96,14 +96,16 @@ class ServiceTest extends WithHabits {
     }
 
     @Test
-    void aSendThatHasReachedTheServerRollsBackEverything() throws Exception {
+    void aFailedServiceUndoesASendThatHasReachedTheServer() throws Exception {
         JmsTemplate delayed = new JmsTemplate(jms.getConnectionFactory());
         delayed.setDeliveryDelay(1);
-        assertFails("have reached the server", () -> deliver("orders", () -> {
+        deliver("orders", () -> {
+            jms.convertAndSend("shipments", "before");
             catchFailureOf(() -> delayed.convertAndSend("shipments", "undone"));
             book("declined");
-        }));
-        assertBooked();
+        });
+        assertEquals(List.of(List.of("declined"), List.of("before", "declined"), List.of()),
+            List.of(DATABASE.bookings(), handfast.texts("shipments"), handfast.texts("shipments+later")));
     }
 
     @Test

@@ -17,8 +17,8 @@ final class Bodies {
 
     private Bodies() { }
 
-    /** Stages bodies until the rest fit in one request, and returns the messages for that request. */
-    static List<Encoder> stage(Session session, List<Copies> copies) {
+    /** Stages bodies until the rest fit in one request, and returns its messages. {@code row}: see {@link SendRows}. */
+    static List<Encoder> stage(Session session, List<Copies> copies, int row) {
         long inline = 0;
         for (Copies each : copies) {
             for (Message message : each.messages()) {
@@ -38,7 +38,7 @@ final class Bodies {
                     staged = upload(session, body);
                     inline -= body.length;
                 }
-                encoded.add(message.encode(each.queue(), staged));
+                encoded.add(message.encode(each.queue(), staged).number(Wire.NewMessage.SEND_ROW, row));
             }
         }
         return encoded;

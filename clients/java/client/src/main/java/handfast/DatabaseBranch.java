@@ -12,7 +12,7 @@ import java.util.stream.Stream;
  * A database that has joined a transaction, on the application's JDBC connection. It runs the steps of the server's
  * {@link Script}, and leaves the meaning of their errors to the server.
  */
-final class DatabaseBranch {
+final class DatabaseBranch implements SendRows.Database {
     /** The time limit of Handfast's own statements. After 30 s without a report, the coordinator fences the branch. */
     private static final int ANSWERED_WITHIN = 20_000;
     /** The session ends so long after the transaction's timeout, which the server has counted by then. */
@@ -24,6 +24,8 @@ final class DatabaseBranch {
     final Isolation isolation;
     /** The statement that the application has executed last, or null. */
     volatile Statement latest;
+    /** False for as long as the application has used only the wrapper, and has set no savepoint through it. */
+    volatile boolean mayHaveSavepoint;
 
     private final boolean borrowed;
     /** Completes at the timeout, unless the end has cancelled it. */
@@ -49,6 +51,7 @@ final class DatabaseBranch {
         }
         this.enlisted = enlisted;
         this.borrowed = borrowed;
+        mayHaveSavepoint = !borrowed;
         this.isolation = isolation;
         connection = lender.lend();
         try {
@@ -190,6 +193,28 @@ final class DatabaseBranch {
     String howEndedByProgram() {
         return endedByProgram == null && !ended && !lost && isClosed() ? "has had its connection closed"
             : endedByProgram;
+    }
+
+    @Override
+    public Enlisted enlisted() {
+        return enlisted;
+    }
+
+    /** A transaction that has ended cannot commit, and its end reports why. */
+    @Override
+    public boolean takesRow() {
+        return mayHaveSavepoint && isWorking && howEndedByProgram() == null;
+    }
+
+    @Override
+    public void writeRow(int row) throws SQLException {
+        try {
+            driver.run(script.ofRow(row), 0);
+        } catch (SQLException error) {
+            noteFailure();
+            noteStatement();
+            throw error;
+        }
     }
 
     /** Checks the work, and writes the marker row unless it is early (P11). A two-phase database also prepares. */

@@ -24,6 +24,8 @@ record DatabaseErrors(List<Enlisted> resources, boolean hidesText) {
     static final String SQLITE = "sqlite";
 
     private static final int MESSAGE_BYTES_MAX = 1_000;
+    /** SQLite's code for a violated constraint. */
+    private static final int CONSTRAINT = 19;
     private static final Pattern MYSQL_TYPE = Pattern.compile("(java\\.sql|com\\.mysql|org\\.mariadb)\\.");
     private static final Pattern ORACLE_CODE = Pattern.compile("\\bORA-\\d{5}:");
     /** The texts with which a check of the script and a probe fail. */
@@ -51,6 +53,12 @@ record DatabaseErrors(List<Enlisted> resources, boolean hidesText) {
     /** Returns whether the SQLSTATE of the error or of a cause begins with this text. */
     static boolean hasState(Throwable error, String prefix) {
         return among(error).anyMatch(each -> state(each).startsWith(prefix));
+    }
+
+    /** SQLite's driver gives no SQLSTATE. */
+    static boolean violatesConstraint(Throwable error) {
+        return hasState(error, "23")
+            || among(error).anyMatch(each -> databaseOf(each).equals(SQLITE) && each.getErrorCode() == CONSTRAINT);
     }
 
     /** Returns whether a connection broke in use, as opposed to one that the application had closed. */

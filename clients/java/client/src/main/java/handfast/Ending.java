@@ -35,6 +35,7 @@ final class Ending {
     private final Collection<RemoteBranch> remotes;
     /** Null unless a framework commits the last resource. */
     private final Within within;
+    private final SendRows sendRows;
     private final boolean hasBatch;
     /** The server must not get the text of a database's error (S24). */
     private final boolean hidesErrors;
@@ -58,12 +59,13 @@ final class Ending {
     private Backoff.Ending afterRollback = Backoff.Ending.OUTAGE;
 
     Ending(Session session, String id, List<DatabaseBranch> databases, Collection<RemoteBranch> remotes,
-            Within within, boolean hasBatch, boolean hidesErrors) {
+            Within within, SendRows sendRows, boolean hasBatch, boolean hidesErrors) {
         this.session = session;
         this.id = id;
         this.databases = databases;
         this.remotes = remotes;
         this.within = within;
+        this.sendRows = sendRows;
         this.hasBatch = hasBatch;
         this.hidesErrors = hidesErrors;
     }
@@ -141,7 +143,8 @@ final class Ending {
     }
 
     private void requestCommit(List<Encoder> sends) {
-        Encoder commit = listPrepared(new Encoder().text(Wire.Commit.GTRID, id), Wire.Commit.PREPARED);
+        Encoder commit = listPrepared(new Encoder().text(Wire.Commit.GTRID, id), Wire.Commit.PREPARED)
+            .messages(Wire.Commit.SEND_ROWS, sendRows.encode());
         request = session.start(Ask.COMMIT, commit.messages(Wire.Commit.MESSAGES, sends));
     }
 
@@ -245,7 +248,7 @@ final class Ending {
         return rejectWithoutMarker();
     }
 
-    private RolledBackException rejectWithoutMarker() {
+    RolledBackException rejectWithoutMarker() {
         return reject("the database's transaction has ended in the body of within, or never ran Handfast's statements. "
             + "Later rows may have committed, " + DEAD_LETTERED + "; let errors of the database leave the body");
     }

@@ -12,7 +12,7 @@ import java.util.regex.Pattern;
 
 /**
  * Wraps a joined connection and its statements. It keeps the application from ending the transaction through JDBC, or
- * from working after its end, and notes failures for the blame of the rollback.
+ * from working after its end, and notes savepoints, and failures for the blame of the rollback.
  */
 final class JoinedConnection implements InvocationHandler {
     private static final String INVALID_TERMINATION = "2D000";
@@ -21,6 +21,8 @@ final class JoinedConnection implements InvocationHandler {
     private static final Pattern COMMIT = Pattern.compile("(?i)\\s*(commit|end)\\b");
     /** MariaDB refuses this in an XA transaction, and keeps the rows. */
     private static final Pattern ROLLBACK = Pattern.compile("(?i)\\s*rollback(\\s+work)?[\\s;]*");
+    /** At MariaDB and MySQL, a procedure or a prepared statement can set a savepoint too. */
+    private static final Pattern SAVEPOINT = Pattern.compile("(?i)savepoint|\\b(call|execute)\\b");
 
     private final DatabaseBranch branch;
     private final Object target;
@@ -66,7 +68,8 @@ final class JoinedConnection implements InvocationHandler {
             throw new SQLException(
                 "the transaction that " + branch.name() + " had joined has ended; join it again", INVALID_STATE);
         }
-        if ("commit".equals(name) || "rollback".equals(name) && arguments == null || isCommit(name, arguments)) {
+        String text = sqlOf(name, arguments);
+        if ("commit".equals(name) || "rollback".equals(name) && arguments == null || COMMIT.matcher(text).lookingAt()) {
             SQLException refusal = new SQLException(branch.name() + " has joined a Handfast transaction; end "
                 + "that one, or use within if a framework ends the database's transaction", INVALID_TERMINATION);
             if ("rollback".equals(name)) {
@@ -97,6 +100,10 @@ final class JoinedConnection implements InvocationHandler {
         if ("unwrap".equals(name) && arguments[0] instanceof Class<?> type && type.isInstance(proxy)) {
             return proxy;
         }
+        if (!branch.mayHaveSavepoint
+                && ("setSavepoint".equals(name) || SAVEPOINT.matcher(text).find() || exposes(name, arguments))) {
+            branch.mayHaveSavepoint = true;
+        }
         if (name.startsWith("execute")) {
             branch.latest = (Statement) target;
         }
@@ -108,9 +115,16 @@ final class JoinedConnection implements InvocationHandler {
         return isConnection && result instanceof Statement ? wrapStatement(result, method.getReturnType()) : result;
     }
 
-    private static boolean isCommit(String method, Object[] arguments) {
+    /** Returns an empty string if the call has no SQL. */
+    private static String sqlOf(String method, Object[] arguments) {
         boolean takesSql = method.startsWith("execute") || method.startsWith("prepare") || "addBatch".equals(method);
-        return takesSql && arguments != null && arguments[0] instanceof String sql && COMMIT.matcher(sql).lookingAt();
+        return takesSql && arguments != null && arguments[0] instanceof String sql ? sql : "";
+    }
+
+    /** Returns whether the call gives the application a connection or a statement without a wrapper. */
+    private static boolean exposes(String method, Object[] arguments) {
+        return "unwrap".equals(method) && arguments[0] instanceof Class<?> type
+            && (Connection.class.isAssignableFrom(type) || Statement.class.isAssignableFrom(type));
     }
 
     private Object wrapStatement(Object statement, Class<?> type) {

@@ -29,11 +29,11 @@ final class Outgoing {
      * Sends the messages, with the fields of {@code Send} that {@code head} gives. Returns null if the thread is
      * interrupted, or {@code wanted} turns false, during a wait for capacity.
      */
-    Sent send(Session session, Supplier<Encoder> head, BooleanSupplier wanted) {
+    Sent send(Session session, Supplier<Encoder> head, int row, BooleanSupplier wanted) {
         while (true) {
             requested = false;
             // A refusal discards the staged bodies.
-            Encoder request = head.get().messages(Wire.Send.MESSAGES, Bodies.stage(session, copies));
+            Encoder request = head.get().messages(Wire.Send.MESSAGES, Bodies.stage(session, copies, row));
             requested = true;
             try {
                 return Sent.of(session.ask(Ask.SEND, request), count()).first(perQueue);
@@ -79,7 +79,7 @@ final class Outgoing {
     /** The same over a given session, without waiting for capacity. {@code once} may be null. */
     Sent sendAlone(Session session, String once) {
         try {
-            return send(session, () -> new Encoder().text(Wire.Send.ONCE, once), () -> true);
+            return send(session, () -> new Encoder().text(Wire.Send.ONCE, once), 0, () -> true);
         } catch (RequestException error) {
             throw once == null ? advise(error) : error;
         }
@@ -119,7 +119,7 @@ final class Outgoing {
         }
         Session session = express ? server.expressSession() : server.session();
         try {
-            Sent sent = send(session, head, () -> true);
+            Sent sent = send(session, head, 0, () -> true);
             if (sent == null) {
                 throw new WaitInterruptedException();
             }

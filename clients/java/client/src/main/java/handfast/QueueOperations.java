@@ -8,6 +8,8 @@ import java.util.Objects;
  * The queue operations of a {@link Transaction} or an {@link XaSession}. They take effect with the commit. Concurrent
  * calls take turns.
  *
+ * <p>A rollback to a savepoint of the transaction's database undoes the sends and replies since, but no other call.
+ *
  * <p>After a failed call, the transaction can only be rolled back. Only a refusal of {@link #trySend}, {@link #cancel}
  * or {@link #receiveAt} leaves it usable.
  */
@@ -95,9 +97,10 @@ public abstract class QueueOperations {
 
     private Sent sendReply(Received request, Message message) {
         List<Copies> copies = List.of(new Copies("", List.of(message.asReplyTo(request))));
-        Fields sent = work().ask(remote, "a reply", Ask.SEND_REPLY, Wire.SendReply.TRANSACTION,
+        Work work = work();
+        Fields sent = work.ask(remote, "a reply", Ask.SEND_REPLY, Wire.SendReply.TRANSACTION,
             session -> request.reference(Wire.SendReply.REQUEST_ID, Wire.SendReply.REQUEST_KEY)
-                .messages(Wire.SendReply.MESSAGE, Bodies.stage(session, copies)));
+                .messages(Wire.SendReply.MESSAGE, Bodies.stage(session, copies, work.beginTransfer())));
         String id = sent.message(Wire.Sent.IDS).textOrNull(Wire.MessageIds.FIRST);
         return id == null ? null : new Sent(List.of(id), false);
     }

@@ -19,6 +19,10 @@ record Script(Fields lists, Enlisted enlisted, Isolation isolation) {
             .map(sql -> sql.replace("{gtrid}", gtrid).replace("{ms}", Long.toString(enlisted.leftMs()))).toList();
     }
 
+    List<String> ofRow(int row) {
+        return of(Wire.Script.SEND).stream().map(sql -> sql.replace("{row}", HexFormat.of().toHexDigits(row))).toList();
+    }
+
     /** Runs each statement of a list, also after an error, and returns the errors. */
     List<Exception> attempt(Field.Text name, SqlExecutor executor) {
         List<Exception> errors = new ArrayList<>();

@@ -100,7 +100,9 @@ public final class Transaction extends QueueOperations implements AutoCloseable 
      *
      * <p>After any exception, roll back first the database's transaction, and then this one.
      *
-     * @param executor runs Handfast's statements in the database's transaction, before and after the body
+     * @param executor runs Handfast's statements in the database's transaction: before and after the body, and at each
+     *     send. Another thread's send uses it only if it has captured a {@code Connection} or a {@code Statement}, and
+     *     otherwise outlasts a rollback to a savepoint
      * @throws JoinException if the first statements fail
      * @throws RolledBackException if the transaction cannot commit, or if this method was called before
      */
@@ -152,7 +154,8 @@ public final class Transaction extends QueueOperations implements AutoCloseable 
 
     /**
      * Runs the statements of {@link #enlistWithin} again, after the caller has rolled back the database's transaction
-     * and has begun another. Nothing may have been committed in between. It is meant for listener containers.
+     * and has begun another. Nothing may have been committed in between. That rollback undoes the sends as one to a
+     * savepoint does. It is meant for listener containers.
      */
     public void restartWithin() {
         work.restartWithin();
@@ -164,6 +167,11 @@ public final class Transaction extends QueueOperations implements AutoCloseable 
      */
     public static void expectSeparateWork() {
         Unjoined.forgetReceive();
+    }
+
+    /** Keeps later sends from running a statement at the database. A savepoint's rollback then does not undo them. */
+    public void expectNoSavepoints() {
+        work.expectNoSavepoints();
     }
 
     /** Does what {@link #within} does after its body. Call it just before the database's commit. */
@@ -226,8 +234,9 @@ public final class Transaction extends QueueOperations implements AutoCloseable 
     }
 
     /**
-     * Returns a call that discards what {@link #sendWithCommit} keeps from now on. That call does nothing and returns
-     * false if a message has been received, or has been sent to the server, in the meantime.
+     * Returns a call that goes with a rollback of the database's work from now on. It discards what that rollback does
+     * not undo: messages that {@link #sendWithCommit} has kept before the database took part. It does nothing and
+     * returns false if such a send has reached the server, or if a message has been received, in the meantime.
      */
     public BooleanSupplier markSends() {
         return work.markSends();

@@ -55,12 +55,16 @@ final class Work {
     /** The most messages that one receive has returned, by queue. */
     private final Map<String, Integer> batchSizes = new HashMap<>();
     private final List<Encoder> lastSends = new ArrayList<>();
+    private final SendRows sendRows = new SendRows();
     private final Unjoined unjoined = new Unjoined();
     /** The predecessors from {@link #commitAndBegin}. */
     private PendingOutcomes earlier = new PendingOutcomes();
     private long lastSendsBytes;
-    /** Counts the sends and receives that have reached the server, which only a rollback can undo. */
-    private long changes;
+    private boolean expectsSavepoints = true;
+    /** These count for {@link #markSends}. A transfer is a request that gives messages to the server. */
+    private long receives;
+    private long sendsWithoutRow;
+    private long transfers;
     private long receivedBytes;
     private boolean hasCiphertext;
     private boolean shared;
@@ -200,7 +204,7 @@ final class Work {
         for (Fields each : many ? answer.messages(Wire.ReceivedMany.MESSAGES) : List.of(answer)) {
             Received message = Received.read(from, each);
             receivedBytes += message.body().length;
-            changes++;
+            receives++;
             hasCiphertext |= !Received.valuesOf(message.allHeaders(), Encryption.HEADER).isEmpty();
             batch.add(message);
         }
@@ -218,11 +222,11 @@ final class Work {
     Sent send(String remote, Outgoing outgoing, String once, boolean survivesRefusal) {
         return inTurn(() -> {
             Target target = begin(remote);
-            changes++;
+            int row = mustSucceed("a send", this::beginTransfer);
             outgoing.giveUpAt(waitsEnd());
             Supplier<Encoder> head =
                 () -> new Encoder().message(Wire.Send.TRANSACTION, target.name).text(Wire.Send.ONCE, once);
-            Supplier<Sent> send = () -> outgoing.send(target.session, head, () -> !ending);
+            Supplier<Sent> send = () -> outgoing.send(target.session, head, row, () -> !ending);
             Sent sent = survivesRefusal ? mayBeRefused("a send", send) : mustSucceed("a send", send);
             if (sent == null) {
                 checkNotEnding("send");
@@ -236,7 +240,7 @@ final class Work {
         inTurn(() -> {
             begin(null);
             return mustSucceed("a send", () -> {
-                lastSends.addAll(Bodies.stage(session, copies));
+                lastSends.addAll(Bodies.stage(session, copies, writeRow()));
                 lastSendsBytes += copies.stream().mapToLong(Copies::storedBytes).sum();
                 // The transaction has to own a staged body, however its commit ends.
                 if (lastSendsBytes > Bodies.PART_BYTES || lastSends.size() >= LAST_SENDS_MAX) {
@@ -245,6 +249,38 @@ final class Work {
                 return null;
             });
         });
+    }
+
+    /** Precedes a send that goes to the server now, in its turn. Returns the number of its row. */
+    int beginTransfer() {
+        transfers++;
+        return writeRow();
+    }
+
+    private int writeRow() {
+        int row = !expectsSavepoints || dependent != 0 ? 0 : sendRows.write(
+            Stream.<SendRows.Database>concat(databases.values().stream(), Stream.ofNullable(within)).toList(),
+            this::rowFailed);
+        sendsWithoutRow += row == 0 ? 1 : 0;
+        return row;
+    }
+
+    private RolledBackException rowFailed(SendRows.Database database, Exception error) {
+        // The row's statement violates a constraint where the marker row is missing (P129).
+        if (database == within && DatabaseErrors.violatesConstraint(error)) {
+            return steps().rejectWithoutMarker();
+        }
+        String failure = "a send could not write its row at " + database.enlisted().name();
+        Ruling ruling = Ruling.ask(session, new DatabaseErrors(List.of(database.enlisted()), hasCiphertext)
+            .verdict(failure, error, Wire.DatabaseErrorStep.WORK));
+        // MySQL's driver refuses every statement during a streaming result.
+        String remedy = String.valueOf(error.getMessage()).startsWith("Streaming") ? "; read the rows first" : "";
+        return new RolledBackException(ruling.explain(failure + ": " + error.getMessage() + remedy), id,
+            ruling != Ruling.UNKNOWN && ruling.isRetryable(), error);
+    }
+
+    void expectNoSavepoints() {
+        inTurn(() -> expectsSavepoints = false);
     }
 
     void flushNow() {
@@ -263,9 +299,17 @@ final class Work {
         return inTurn(() -> {
             int kept = lastSends.size();
             long keptBytes = lastSendsBytes;
-            long changesBefore = changes;
+            long receivesBefore = receives;
+            long withoutRowBefore = sendsWithoutRow;
+            long transfersBefore = transfers;
             return () -> inTurn(() -> {
-                if (changes != changesBefore || steps != null || kept > lastSends.size()) {
+                if (receives != receivesBefore || steps != null) {
+                    return false;
+                }
+                if (sendsWithoutRow == withoutRowBefore) {
+                    return true;
+                }
+                if (transfers != transfersBefore || kept > lastSends.size()) {
                     return false;
                 }
                 lastSends.subList(kept, lastSends.size()).clear();
@@ -276,7 +320,7 @@ final class Work {
     }
 
     private void flush() {
-        changes++;
+        transfers++;
         session.ask(
             Ask.SEND, new Encoder().message(Wire.Send.TRANSACTION, name).messages(Wire.Send.MESSAGES, lastSends));
         lastSends.clear();
@@ -733,8 +777,8 @@ final class Work {
         if (steps == null) {
             databases.values().forEach(DatabaseBranch::stopTimer);
             boolean batch = batchSizes.values().stream().anyMatch(size -> size > 1);
-            steps = new Ending(session, id, List.copyOf(databases.values()), remotes.values(), within, batch,
-                hasCiphertext);
+            steps = new Ending(session, id, List.copyOf(databases.values()), remotes.values(), within, sendRows,
+                batch, hasCiphertext);
         }
         return steps;
     }

@@ -15,6 +15,7 @@ import java.nio.charset.StandardCharsets;
 import java.nio.file.Path;
 import java.sql.Connection;
 import java.sql.DriverManager;
+import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Savepoint;
 import java.sql.Statement;
@@ -33,6 +34,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
+import org.postgresql.core.BaseConnection;
 import org.postgresql.ds.PGSimpleDataSource;
 
 /** What the conformance suite cannot express: JDBC's wrappers and pools, stopped waits, and lost connections. */
@@ -98,6 +100,38 @@ class TransactionTest {
         }
         assertEquals(List.of("order"), ledger.bookings());
         assertEquals(List.of(), server.texts(queue));
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"method", "statement", "batch", "unwrapped"})
+    void aConnectionFromAPoolGetsRowsFromItsFirstSavepoint(String way) throws Exception {
+        String sent = server.queue();
+        try (Transaction tx = hf.begin()) {
+            Connection db = tx.join("ledger", pool("postgres"));
+            Connection stock = tx.join("stock", pool("stock"));
+            tx.send(sent, Message.text("first"));
+            Statement sql = db.createStatement();
+            ResultSet rows = sql.executeQuery("select from handfast_outcome where xmin = pg_current_xact_id()::xid");
+            assertFalse(rows.next());
+            switch (way) {
+                case "method" -> db.setSavepoint("own");
+                case "statement" -> sql.execute("select 1; SavePoint own");
+                case "batch" -> {
+                    sql.addBatch("savepoint own");
+                    sql.executeBatch();
+                }
+                default -> db.unwrap(BaseConnection.class).setSavepoint("own");
+            }
+            tx.send(sent, Message.text("undone at the ledger"));
+            sql.execute("rollback to own");
+            tx.send(sent, Message.text("second"));
+            Savepoint before = stock.setSavepoint();
+            tx.send(sent, Message.text("undone at the stock"));
+            stock.rollback(before);
+            tx.send(sent, Message.text("third"));
+            tx.commit();
+        }
+        assertEquals(List.of("first", "second", "third"), server.texts(sent));
     }
 
     @ParameterizedTest

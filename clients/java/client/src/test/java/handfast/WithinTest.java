@@ -9,10 +9,12 @@ import java.sql.Connection;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.SQLTimeoutException;
+import java.sql.Savepoint;
 import java.sql.Statement;
 import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.Callable;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
@@ -82,6 +84,58 @@ class WithinTest {
             tx.commit();
         }
         assertShipped();
+    }
+
+    @Test
+    void aSendLeavesTheResultAndTheBatchOfTheExecutorsStatementAlone() throws Exception {
+        try (Transaction tx = receive(); Connection db = begin(); Statement sql = db.createStatement()) {
+            tx.within("shop", sql::execute, () -> {
+                ResultSet rows = sql.executeQuery("values ('lamp'), ('desk')");
+                while (rows.next()) {
+                    tx.send("shipments", Message.text(rows.getString(1)));
+                }
+                sql.addBatch("insert into booking values ('lamp')");
+                tx.send("shipments", Message.text("chair"));
+                assertEquals(1, sql.executeBatch().length);
+            });
+            db.commit();
+            tx.commit();
+        }
+        assertEquals(List.of("lamp", "desk", "chair"), server.texts("shipments"));
+    }
+
+    @Test
+    void anotherThreadSendsWithoutAnExecutorThatMayDependOnItsThread() throws Exception {
+        try (Transaction tx = receive(); Connection db = begin()) {
+            ThreadLocal<Statement> bound = new ThreadLocal<>();
+            bound.set(db.createStatement());
+            tx.within("shop", sql -> bound.get().execute(sql), () -> {
+                book(db, "lamp");
+                for (int time = 0; time < 2; time++) {
+                    Savepoint before = db.setSavepoint();
+                    tx.sendWithCommit("shipments", Message.text("undone"));
+                    db.rollback(before);
+                    if (time == 0) {
+                        CompletableFuture.runAsync(() -> tx.send("shipments", Message.text("lamp"))).join();
+                    }
+                }
+            });
+            db.commit();
+            tx.commit();
+        }
+        assertShipped();
+    }
+
+    @Test
+    void aSendAfterAHiddenRollbackDeadLettersTheMessage() throws Exception {
+        try (Transaction tx = receive(); Connection db = begin(); Statement sql = db.createStatement()) {
+            assertThrows(RolledBackException.class, () -> tx.within("shop", sql::execute, () -> {
+                sql.execute("rollback");
+                book(db, "stored");
+                tx.send("shipments", Message.text("lamp"));
+            }));
+        }
+        assertEquals("lamp", hf.receive("dead-letter", Duration.ofMinutes(1)).text());
     }
 
     @Test

@@ -37,6 +37,7 @@ final class LateSends extends Work {
     @Override
     String send(String queue, Message message, SendOptions options, boolean timed) throws JMSException {
         undecided.add(Errors.checked(() -> client.within(resource, executor, tx -> {
+            tx.expectNoSavepoints();
             tx.send(queue, message, options);
             return tx.id();
         })));

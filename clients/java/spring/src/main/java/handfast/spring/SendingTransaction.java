@@ -75,6 +75,7 @@ final class SendingTransaction implements OuterTransaction, TransactionSynchroni
                 status.flush();
             }
             prepared.add(client.within(resource, new JdbcTemplate(dataSource)::execute, tx -> {
+                tx.expectNoSavepoints();
                 tx.send(queue, message, options);
                 return new Prepared(client, tx.id());
             }));

@@ -280,7 +280,10 @@ final class Services implements AutoCloseable {
         CURRENT.remove();
     }
 
-    /** Makes the sends of a {@code NESTED} method roll back with its rows. Spring calls this from version 6.2. */
+    /**
+     * Fails the delivery if a {@code NESTED} method that rolls back has received a message, which no savepoint undoes.
+     * Spring calls this from version 6.2.
+     */
     private final class Savepoints implements Callbacks.First {
         private final Map<Object, BooleanSupplier> marks = new HashMap<>();
 

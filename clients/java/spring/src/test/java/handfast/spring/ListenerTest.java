@@ -824,13 +824,35 @@ class ListenerTest {
     }
 
     @Test
-    void aSavepointUndoesRowsButNoSends() throws Exception {
+    void aSavepointUndoesRowsAndSends() throws Exception {
         assertEquals(new Stored(ORDER, List.of("stays", "order"), NOTHING), deliver((entities, session) -> {
-            jdbc.execute("savepoint s; insert into booking values ('undone')");
             ship("stays");
+            jdbc.execute("savepoint s; insert into booking values ('undone')");
+            ship("undone");
             hf.within("shop", jdbc::execute, tx -> tx.send("shipments", Message.text("undone")));
             jdbc.execute("rollback to savepoint s");
         }));
+    }
+
+    @Test
+    void aSavepointThatHasReceivedRollsBackTheDelivery() throws Exception {
+        String source = server.queue("stays");
+        DataSource pool = jdbc.getDataSource();
+        PlatformTransactionManager own = ObservedManagers.observe(new JdbcTransactionManager(pool));
+        TransactionTemplate nested = new TransactionTemplate(own);
+        nested.setPropagationBehavior(Propagation.NESTED.value());
+        var factory = new HandfastListenerContainerFactory(context.getBean(ConnectionFactory.class), "shop", own, pool);
+        assertEquals(DONE, deliver(factory, (message, session) -> {
+            jdbc.update("insert into booking values ('order')");
+            ship("order");
+            if (DELIVERIES.incrementAndGet() == 1) {
+                nested.executeWithoutResult(status -> {
+                    assertDoesNotThrow(() -> session.createConsumer(session.createQueue(source)).receive());
+                    status.setRollbackOnly();
+                });
+            }
+        }));
+        assertEquals(List.of(2, List.of("stays")), List.of(DELIVERIES.get(), server.texts(source)));
     }
 
     @Test
