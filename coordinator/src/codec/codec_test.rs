@@ -47,15 +47,22 @@ fn branches() -> impl Strategy<Value = Vec<Branch>> {
     prop::collection::vec(names().prop_map(|resource| Branch { resource }), 0..=BRANCHES_MAX)
 }
 
+fn send_rows() -> impl Strategy<Value = std::ops::Range<u32>> {
+    prop_oneof![Just(0..0), (1..u32::MAX).prop_map(|first| first..u32::MAX)]
+}
+
 fn commands() -> impl Strategy<Value = Command> {
     prop_oneof![
         resources().prop_map(|resource| Command::AddResource { resource }),
         resources().prop_map(|resource| Command::MoveResource { resource }),
         (ids(), outcomes(), branches()).prop_map(|(id, outcome, branches)| Command::Resolve { id, outcome, branches }),
         names().prop_map(|name| Command::RemoveResource { name }),
-        (ids(), names(), branches(), any::<Option<u64>>()).prop_map(|(id, resource, branches, chain)| {
-            Command::Delegate { id, resource, branches, chain: chain.map(|sequence| GlobalId { sequence, ..id }) }
-        }),
+        (ids(), names(), branches(), any::<Option<u64>>(), send_rows()).prop_map(
+            |(id, resource, branches, chain, send_rows)| {
+                let chain = chain.map(|sequence| GlobalId { sequence, ..id });
+                Command::Delegate { id, resource, branches, chain, send_rows }
+            }
+        ),
         (ids(), branches()).prop_map(|(id, branches)| Command::Decide { id, branches }),
         (ids(), outcomes(), any::<bool>()).prop_map(|(id, outcome, forced)| Command::Conclude {
             id,
@@ -77,8 +84,15 @@ fn transactions() -> impl Strategy<Value = Transaction> {
     let branch = (names(), any::<bool>(), heuristics())
         .prop_map(|(resource, acknowledged, heuristic)| RecordedBranch { resource, acknowledged, heuristic });
     let branches = prop::collection::vec(branch, 0..=BRANCHES_MAX + 1);
-    (ids(), prop::option::of(names()), prop::option::of(outcomes()), any::<(u64, u64, Option<u64>)>(), branches)
-        .prop_map(|(id, delegated_to, outcome, (decision, since, chain), branches)| Transaction {
+    (
+        ids(),
+        prop::option::of(names()),
+        prop::option::of(outcomes()),
+        any::<(u64, u64, Option<u64>)>(),
+        branches,
+        send_rows(),
+    )
+        .prop_map(|(id, delegated_to, outcome, (decision, since, chain), branches, send_rows)| Transaction {
             id,
             delegated_to,
             chain: chain.map(|sequence| GlobalId { sequence, ..id }),
@@ -87,6 +101,7 @@ fn transactions() -> impl Strategy<Value = Transaction> {
             since: Timestamp(since),
             branches,
             received: since.is_multiple_of(2).then(|| vec![(u32::MAX, u32::MAX); crate::limits::COUNTED_QUEUES_MAX]),
+            send_rows,
         })
 }
 
@@ -202,11 +217,23 @@ fn fixtures_of_commands() {
         (Command::AddResource { resource: new_resource() }, "0109066c6564676572020161070173000001"),
         (Command::RemoveResource { name: name("ledger") }, "0101066c6564676572"),
         (
-            Command::Delegate { id: id(), resource: name("ledger"), branches: stock.clone(), chain: None },
+            Command::Delegate {
+                id: id(),
+                resource: name("ledger"),
+                branches: stock.clone(),
+                chain: None,
+                send_rows: 0..0,
+            },
             "0102c0fb2c010203066c6564676572010573746f636b",
         ),
         (
-            Command::Delegate { id: id(), resource: name("ledger"), branches: Vec::new(), chain: Some(first()) },
+            Command::Delegate {
+                id: id(),
+                resource: name("ledger"),
+                branches: Vec::new(),
+                chain: Some(first()),
+                send_rows: 0..0,
+            },
             "010ec0fb2c010203066c65646765720001",
         ),
         (Command::Decide { id: id(), branches: stock }, "0103c0fb2c010203010573746f636b"),
@@ -246,6 +273,7 @@ fn fixtures_of_records() {
         since: Timestamp(5),
         branches: vec![branch],
         received: None,
+        send_rows: 0..0,
     };
     let outcome = OutcomeRecord {
         outcome: Outcome::Committed,
@@ -366,8 +394,17 @@ fn the_forms_of_level_31_stay() {
     assert_eq!((&*encode_commit(&commit), super::decode_commit(bytes)), (bytes, Ok(commit.clone())));
 
     let (since, branches, received) = (Timestamp(5), Vec::new(), commit.received);
-    let record =
-        Transaction { id, delegated_to: None, chain: None, outcome: None, decision: 0, since, branches, received };
+    let record = Transaction {
+        id,
+        delegated_to: None,
+        chain: None,
+        outcome: None,
+        decision: 0,
+        since,
+        branches,
+        received,
+        send_rows: 0..0,
+    };
     let bytes: &[u8] = &[3, 0, 0, 0, 5, 0, 0, 1, 7, 8];
     assert_eq!((&*encode_transaction(&record), super::decode_transaction(id, bytes)), (bytes, Ok(record)));
 
@@ -391,4 +428,19 @@ fn a_resource_of_level_34_keeps_its_bytes() {
     let stored = encode_resource(&resource, Some(id()));
     assert_eq!(hex::encode(&stored), "0302016107017301c0fb2c01020300");
     assert_eq!(decode_resource(name("ledger"), &stored), Ok((resource, Some(id()))));
+}
+
+#[test]
+fn fixtures_with_send_rows() {
+    let (id, chain, send_rows) = (id(), Some(first()), 2..5);
+    let command =
+        Command::Delegate { id, resource: name("l"), branches: Vec::new(), chain, send_rows: send_rows.clone() };
+    let bytes: &[u8] = &[1, 22, 0xC0, 0xFB, 0x2C, 1, 2, 3, 1, b'l', 0, 1, 1, 2, 5];
+    assert_eq!((&*encoded(&command), decode_command(bytes)), (bytes, Ok(command)));
+
+    let (since, branches, received) = (Timestamp(5), Vec::new(), Some(vec![(7, 8)]));
+    let record =
+        Transaction { id, delegated_to: None, chain, outcome: None, decision: 0, since, branches, received, send_rows };
+    let bytes: &[u8] = &[4, 0, 0, 0, 5, 0, 1, 1, 1, 1, 7, 8, 2, 5];
+    assert_eq!((&*encode_transaction(&record), super::decode_transaction(id, bytes)), (bytes, Ok(record)));
 }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use handfast_mutants::{Mutant, is};
 use handfast_protocol::marker::{Anchor, absence_row, send_row};
 use handfast_protocol::{
     BranchCommit, GlobalId, MarkerCheck, Outcome, RequestId, ResourceKind, ResourceName, SendRows, Xid,
@@ -216,7 +217,10 @@ impl Coordinator {
             ResourceCall::UndoSends { id, rows } => ResourceRequest::UndoSends { xid: xid(*id), rows: rows.clone() },
             ResourceCall::ClearSendRows { through } => ResourceRequest::ClearMarkers {
                 from: send_row(*identity.ids().start(), 0),
-                through: send_row(*through, u32::MAX),
+                through: send_row(
+                    if is(Mutant::ClearsSendRowsEarly) { self.own_id(u64::MAX) } else { *through },
+                    u32::MAX,
+                ),
             },
             ResourceCall::Undo { id } => self.rollback_request(*id, name),
             ResourceCall::Sweep { xid, outcome: Outcome::Committed } => ResourceRequest::Commit { xid: xid.clone() },
@@ -337,11 +341,12 @@ impl Coordinator {
             ResourceCall::FenceAll { ids } => self.all_fenced(cx, &name, ids, result)?,
             ResourceCall::Undo { id } => self.undone(cx, id, &name, &result),
             ResourceCall::Sweep { xid, outcome } => self.swept(cx, &name, &xid, outcome, &result),
-            ResourceCall::Clear { through, .. } => self.clear_markers_completed(cx, &name, through, &result),
+            ResourceCall::Clear { through, .. } => self.clear_send_rows(cx, &name, through, &result),
             ResourceCall::ReadSendRows { rows } => self.send_rows_read(cx, &name, rows, &result),
             ResourceCall::UndoSends { id, .. } => self.rows_step_ended(cx, id, &name, result.err().as_ref()),
             ResourceCall::ClearSendRows { through } => {
                 attachment.markers.last_with_rows.take_if(|last| *last <= through && result.is_ok());
+                self.clear_markers_completed(cx, &name, through, &result);
             }
             ResourceCall::ClearAnchors => attachment.markers.has_anchors |= result.is_err(),
             ResourceCall::Verify(_) => self.verified(cx, &name, call, result),

@@ -171,10 +171,24 @@ impl Coordinator {
 
     /// Checks that a commit request follows the order of the chain (C3). `delegates`: a database is to decide.
     pub(super) fn may_commit_in_chain(&self, id: GlobalId, delegates: bool) -> Result<(), RequestRefused> {
-        let is_in_order = |after: &GlobalId| delegates && self.transactions[after].is_delegating_or_later();
+        let has_turn = self.transactions[&id].link.turn == Turn::Now;
+        let is_in_order =
+            |after: &GlobalId| if delegates { self.transactions[after].is_delegating_or_later() } else { has_turn };
         match self.predecessor(id).filter(|after| !is_in_order(after) && !is(Mutant::CommitsOutOfTurn)) {
             Some(after) => Err(RequestRefused::OutOfTurn { id, after }),
             None => Ok(()),
+        }
+    }
+
+    /// Follows a commit at the database. The client then starts the successor, although the conclusion may wait for send
+    /// rows (P251).
+    pub(super) fn pass_turn(&mut self, id: GlobalId) {
+        let Some(next) = self.successors(id).next().filter(|_| self.transactions[&id].link.turn == Turn::Now) else {
+            return;
+        };
+        let link = &mut self.transactions.get_mut(&next).expect("members are live").link;
+        if link.turn == Turn::Later {
+            link.turn = Turn::Now;
         }
     }
 
@@ -196,7 +210,9 @@ impl Coordinator {
             let transaction = self.transactions.get_mut(&next).expect("members are live");
             transaction.link.turn = Turn::Never;
             match transaction.phase {
-                Phase::Active => self.return_unstarted(cx, next, "an earlier transaction of its chain has rolled back"),
+                Phase::Active | Phase::Preparing => {
+                    self.return_unstarted(cx, next, "an earlier transaction of its chain has rolled back")
+                }
                 Phase::Delegated(_) | Phase::InDoubt(_) if is(Mutant::InfersRollback) => {
                     self.conclude(cx, next, Outcome::RolledBack);
                 }
@@ -223,6 +239,8 @@ impl Coordinator {
         }
         if link.is_committed && !(link.turn == Turn::Never && is(Mutant::WaitsForCommits)) {
             self.conclude(cx, head, Outcome::Committed);
+        } else if place == 0 && self.transactions[&head].phase == Phase::Preparing {
+            self.decide_if_prepared(cx, head);
         }
     }
 

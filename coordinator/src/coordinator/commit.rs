@@ -238,6 +238,10 @@ impl Coordinator {
     }
 
     pub(super) fn decide_if_prepared(&mut self, cx: &mut Context<'_>, id: GlobalId) {
+        // Without a database it must be the head of its chain (C3), where a predecessor awaits its send rows.
+        if self.predecessor(id).is_some() && self.transactions[&id].last.is_none() && !is(Mutant::CommitsOutOfTurn) {
+            return;
+        }
         let transaction = self.transactions.get_mut(&id).expect("it is being prepared");
         if !transaction.is_prepared() && !is(Mutant::DecidesBeforeVotes) {
             return;

@@ -347,6 +347,9 @@ impl Coordinator {
     }
 
     pub(super) fn conclude(&mut self, cx: &mut Context<'_>, id: GlobalId, outcome: Outcome) {
+        if outcome == Outcome::Committed {
+            self.pass_turn(id);
+        }
         let transaction = self.transactions.get_mut(&id).expect("the caller found it");
         if outcome == Outcome::Committed && transaction.send_rows.is_some() && transaction.forced.is_none() {
             return self.await_send_rows(cx, id);

@@ -341,7 +341,9 @@ impl Coordinator {
         let (mut reason, mut blame) = (transaction.reason.clone(), transaction.blame.take());
         if marker == Outcome::Committed && !is(Mutant::ReturnsStored) {
             let resource = transaction.last.clone().expect("it has an early marker");
-            self.attachments.get_mut(&resource).expect("it is in use").markers.due = true;
+            let markers = &mut self.attachments.get_mut(&resource).expect("it is in use").markers;
+            // No request may have named its send rows (P253).
+            (markers.due, markers.last_with_rows) = (true, markers.last_with_rows.max(Some(id)));
             reason = RollbackReason::RowsStored { resource: resource.to_string() };
             blame = Some(CountedBlame::Reject { error: reason.to_string() });
         }

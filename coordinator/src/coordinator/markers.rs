@@ -108,6 +108,22 @@ impl Coordinator {
         GlobalId { epoch: 0, ..self.own_id(0) }
     }
 
+    /// A marker row without its send rows would undo their sends, so they go last (P253). The log does not say which
+    /// transactions of earlier epochs had some.
+    pub(super) fn clear_send_rows(
+        &mut self,
+        cx: &mut Context<'_>,
+        name: &ResourceName,
+        through: GlobalId,
+        result: &Result<ResourceResponse, CallFailed>,
+    ) {
+        let has_earlier_epoch = self.uncleared(cx, name).epoch.max(1) < self.identity.epoch;
+        if result.is_ok() && (has_earlier_epoch || self.attachments[name].markers.last_with_rows.is_some()) {
+            return self.enqueue(cx, name, ResourceCall::ClearSendRows { through });
+        }
+        self.clear_markers_completed(cx, name, through, result);
+    }
+
     pub(super) fn clear_markers_completed(
         &mut self,
         cx: &mut Context<'_>,
@@ -118,11 +134,6 @@ impl Coordinator {
         let resource = name.clone();
         match result {
             Ok(_) => {
-                // A marker row without its send rows would undo their sends, so they go last (P253).
-                if self.attachments[name].markers.last_with_rows.is_some() {
-                    let through = if is(Mutant::ClearsSendRowsEarly) { self.own_id(u64::MAX) } else { through };
-                    self.enqueue(cx, name, ResourceCall::ClearSendRows { through });
-                }
                 let pending = Pending::MarkersCleared { name: name.clone() };
                 self.propose(cx.out, Command::MarkersCleared { resource, through }, pending);
             }

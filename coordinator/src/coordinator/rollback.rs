@@ -151,6 +151,7 @@ impl Coordinator {
             }
             match transaction.phase {
                 Phase::Holding(_) => self.end_wait_for_owner(cx, id, blame),
+                Phase::Delegated(_) if transaction.phase.awaits_send_rows() => {}
                 // A client may leave after `within`.
                 Phase::Delegated(_) if transaction.is_within() => self.check_now(cx, id),
                 Phase::Active => self.rollback_blaming(cx, id, RollbackReason::Disconnected, blame),

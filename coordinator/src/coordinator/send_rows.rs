@@ -2,7 +2,7 @@
 //! the coordinator reads which of them a two-phase database has prepared, or the last resource has committed.
 //!
 //! ```text
-//! read each database --> tell each service --> tell the local branch --> decide, delegate or conclude
+//! read each database --> tell the local branch --> tell each service --> decide, delegate or conclude
 //! ```
 //!
 //! A transaction has one call at a time. A database has one read at a time, which its transactions share.
@@ -14,12 +14,13 @@ use handfast_mutants::{Mutant, is};
 use handfast_protocol::marker::send_row;
 use handfast_protocol::{GlobalId, Outcome, ResourceKind, ResourceName, RollbackReason, SendRows, UNDONE_AT_ONCE_MAX};
 
+use super::attachment::AttachState;
 use super::awaits::{DelegatedAwaits, InDoubtAwaits};
 use super::calls::ResourceCall;
 use super::transaction::{BranchPhase, LiveTransaction, Phase};
 use super::{Action, Context, Coordinator};
 use crate::limits::ROWS_READ_AT_ONCE;
-use crate::{CallFailed, Report, ResourceResponse};
+use crate::{CallFailed, Report, RequestRefused, ResourceResponse};
 
 /// The send rows of a transaction that no check has covered yet.
 #[derive(Debug, Clone)]
@@ -112,15 +113,22 @@ impl Coordinator {
         }
         let undone = Vec::from_iter(progress.undone.iter().copied());
         let parts = || undone.chunks(UNDONE_AT_ONCE_MAX).map(|part| BTreeSet::from_iter(part.iter().copied()));
+        // An operator may force the commit while a service is away.
+        if progress.told == 0 {
+            cx.out.extend(parts().map(|rows| Action::UndoLocal { id, rows }));
+        }
         let services = transaction.branches.iter().filter_map(|(name, branch)| {
             (branch.kind == ResourceKind::Service && branch.phase == BranchPhase::Prepared).then_some(name)
         });
         let call = services.flat_map(|name| parts().map(|rows| (name.clone(), rows))).nth(progress.told);
         if let Some((name, rows)) = call {
             progress.told += 1;
+            let service = &self.attachments[&name];
+            if service.attach_state != AttachState::Attached {
+                return self.rows_step_ended(cx, id, &name, Some(&service.failure()));
+            }
             return self.enqueue(cx, &name, ResourceCall::UndoSends { id, rows });
         }
-        cx.out.extend(parts().map(|rows| Action::UndoLocal { id, rows }));
         let is_preparing = transaction.phase == Phase::Preparing;
         rows.written.retain(|name, _| is_preparing && transaction.last.as_ref() == Some(name));
         rows.progress = None;
@@ -201,6 +209,11 @@ impl Coordinator {
             return self.rollback(cx, id, reason);
         }
         transaction.failure = Some(failure.clone());
+        // If a service has failed, the database has just shown its commit, which no operator overrides (P16).
+        let is_of_service = transaction.last.as_ref() != Some(name);
+        let disagreeing = transaction.resolvers.extract_if(.., |it| is_of_service && it.outcome == Outcome::RolledBack);
+        let requests = disagreeing.map(|resolver| resolver.request).collect();
+        self.respond_all(cx, requests, &Err(RequestRefused::DatabaseDisagrees { id, outcome: Outcome::Committed }));
         self.query_later(cx, id);
         self.database_unavailable(cx, id, failure);
     }

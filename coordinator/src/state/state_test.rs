@@ -89,7 +89,7 @@ fn decide(id: GlobalId, names: &[&str]) -> Command {
 }
 
 fn delegate(id: GlobalId, to: &str, names: &[&str]) -> Command {
-    Command::Delegate { id, resource: name(to), branches: branches(names), chain: None }
+    Command::Delegate { id, resource: name(to), branches: branches(names), chain: None, send_rows: 0..0 }
 }
 
 fn conclude(id: GlobalId, outcome: Outcome) -> Command {
@@ -226,6 +226,7 @@ fn the_heuristic_outcome_of_the_whole() {
             since: Timestamp(0),
             branches: found.iter().enumerate().map(branch).collect(),
             received: None,
+            send_rows: 0..0,
         }
         .heuristic()
     };

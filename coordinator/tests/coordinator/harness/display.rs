@@ -11,6 +11,7 @@ pub fn action(action: &Action) -> String {
         Action::RollbackLocal { id, reason, blame: Some(CountedBlame::Reject { .. }), .. } => {
             format!("roll back local {} and reject its messages: {reason}", id_text(*id))
         }
+        Action::UndoLocal { id, rows } => format!("undo local sends of {}: {}", id_text(*id), rows_text(rows)),
         Action::LogLocks { id, .. } => format!("log locks {}", id_text(*id)),
         Action::HoldLocal { id } => format!("hold local {}", id_text(*id)),
         Action::CloseLocal { id, reason } => format!("close local {}: {reason}", id_text(*id)),
@@ -31,9 +32,10 @@ fn command_text(command: &Command) -> String {
             format!("resolve {} {outcome}, branches [{}]", id_text(*id), names(branches))
         }
         Command::RemoveResource { name } => format!("remove {name}"),
-        Command::Delegate { id, resource, branches, chain } => {
+        Command::Delegate { id, resource, branches, chain, send_rows } => {
             let chain = chain.map(|chain| format!(", in the chain of {}", id_text(chain))).unwrap_or_default();
-            format!("delegate {} to {resource}, branches [{}]{chain}", id_text(*id), names(branches))
+            let rows = if send_rows.is_empty() { String::new() } else { format!(", send rows {send_rows:?}") };
+            format!("delegate {} to {resource}, branches [{}]{chain}{rows}", id_text(*id), names(branches))
         }
         Command::Decide { id, branches } => {
             format!("decide {}, branches [{}]", id_text(*id), names(branches))
@@ -64,6 +66,10 @@ fn names(branches: &[Branch]) -> String {
     branches.iter().map(|branch| branch.resource.as_str()).collect::<Vec<_>>().join(", ")
 }
 
+fn rows_text(rows: &std::collections::BTreeSet<u32>) -> String {
+    rows.iter().map(u32::to_string).collect::<Vec<_>>().join(" ")
+}
+
 fn call_text(request: &ResourceRequest) -> String {
     match request {
         ResourceRequest::Attach { identity, adopt: false } => format!("attach in epoch {}", identity.epoch),
@@ -87,6 +93,14 @@ fn call_text(request: &ResourceRequest) -> String {
         ResourceRequest::Probe { probed, .. } => format!("probe {}", ids_text(probed)),
         ResourceRequest::ListMarkers { .. } => "list markers".to_owned(),
         ResourceRequest::CheckMarkers(check) => format!("check {} markers", check.ids.len()),
+        ResourceRequest::ReadSendRows { rows } => {
+            let each = rows.iter().map(|rows| format!("{} {:?}", id_text(rows.id), rows.numbers));
+            format!("read send rows {}", each.collect::<Vec<_>>().join(", "))
+        }
+        ResourceRequest::UndoSends { xid, rows } => format!("undo sends of {}: {}", xid_text(xid), rows_text(rows)),
+        ResourceRequest::ClearMarkers { through, .. } if through.sequence == u64::from(u32::MAX) => {
+            format!("clear send rows through T{}.{}", through.incarnation.0, through.epoch)
+        }
         ResourceRequest::ClearMarkers { from, through } => {
             format!("clear markers {} to {}", id_text(*from), id_text(*through))
         }

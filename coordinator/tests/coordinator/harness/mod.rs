@@ -168,6 +168,7 @@ impl Harness {
                 Action::Response { .. }
                 | Action::RollbackLocal { .. }
                 | Action::HoldLocal { .. }
+                | Action::UndoLocal { .. }
                 | Action::LogLocks { .. }
                 | Action::CloseLocal { .. }
                 | Action::Note(_) => {}

@@ -2,8 +2,8 @@
 
 use super::*;
 use handfast_coordinator::{EarlyMarker, Token};
-use handfast_protocol::marker::Anchor;
-use handfast_protocol::{CommitResult, Heuristic, MarkerState, PasswordPolicy, PrepareVote};
+use handfast_protocol::marker::{Anchor, send_row};
+use handfast_protocol::{CommitResult, Heuristic, MarkerState, PasswordPolicy, PrepareVote, SendRows};
 
 pub fn request(words: &[&str]) -> Option<Request> {
     Some(match words {
@@ -24,6 +24,12 @@ pub fn request(words: &[&str]) -> Option<Request> {
             marker: EarlyMarker::Within,
             anchor: Some(Anchor { slot: 1, token: 7 }),
         },
+        [commit @ .., "rows", resource, numbers] => {
+            let Request::Commit { id, mut votes } = request(commit)? else { return None };
+            let (first, end) = numbers.split_once("..")?;
+            votes.send_rows.push((name(resource), first.parse().unwrap()..end.parse().unwrap()));
+            Request::Commit { id, votes }
+        }
         ["commit", transaction] => Request::Commit { id: id(transaction), votes: Votes::default() },
         ["commit", transaction, "prepared", names @ ..] => {
             let prepared = names.iter().map(|text| name(text)).collect();
@@ -111,6 +117,7 @@ pub fn fits(req: &ResourceRequest, response: &str) -> bool {
             matches!(response, "attached" | "ahead" | "unknown-coordinator" | "unreachable" | "wrong-resource")
         }
         ResourceRequest::Scan { .. } => response == "scanned",
+        ResourceRequest::ReadSendRows { .. } => matches!(response, "read" | "unreachable"),
         ResourceRequest::CommitMany { .. } if matches!(response, "held" | "deferred") => true,
         ResourceRequest::Prepare { .. } => matches!(response, "voted" | "unreachable" | "timed-out" | "refused"),
         ResourceRequest::Commit { .. }
@@ -128,6 +135,7 @@ pub fn fits(req: &ResourceRequest, response: &str) -> bool {
         ResourceRequest::ClearMarkers { .. }
         | ResourceRequest::CheckMarkers(_)
         | ResourceRequest::ListMarkers { .. }
+        | ResourceRequest::UndoSends { .. }
         | ResourceRequest::Forget { .. } => {
             matches!(response, "done" | "unreachable")
         }
@@ -141,7 +149,9 @@ pub fn is_about(req: &ResourceRequest, transaction: &str) -> bool {
         | ResourceRequest::Commit { xid }
         | ResourceRequest::Rollback { xid }
         | ResourceRequest::Abort { xid, .. }
+        | ResourceRequest::UndoSends { xid, .. }
         | ResourceRequest::Forget { xid } => of(xid),
+        ResourceRequest::ReadSendRows { rows } => rows.iter().any(|rows| rows.id == id(transaction)),
         ResourceRequest::CommitMany { commits } => commits.iter().any(|commit| of(&commit.xid)),
         ResourceRequest::Fence { id: fenced } => *fenced == id(transaction),
         ResourceRequest::Inspect { ids, .. }
@@ -169,6 +179,12 @@ pub fn told(resource: &ResourceName, req: &ResourceRequest, words: &[&str]) -> R
         },
         ["unknown-coordinator"] => ResourceResponse::UnknownCoordinator,
         ["scanned", xids @ ..] => ResourceResponse::Scanned(xids.iter().map(|text| xid(text)).collect()),
+        ["read", "nothing"] => ResourceResponse::Listed(Vec::new()),
+        ["read", "all", but @ ..] if let ResourceRequest::ReadSendRows { rows } = req => {
+            let numbers = || but.iter().skip(1).map(|number| number.parse().unwrap());
+            let is_undone = |key: &GlobalId| rows.iter().any(|of| numbers().any(|it| send_row(of.id, it) == *key));
+            ResourceResponse::Listed(SendRows::keys(rows).into_iter().filter(|key| !is_undone(key)).collect())
+        }
         ["voted", "commit"] => ResourceResponse::Voted(PrepareVote::Commit),
         ["voted", "read-only"] => ResourceResponse::Voted(PrepareVote::ReadOnly),
         ["voted", "rollback"] => ResourceResponse::Voted(PrepareVote::Rollback),

@@ -87,6 +87,9 @@ impl Database {
             ResourceRequest::CheckMarkers(_) | ResourceRequest::ListMarkers { .. } => {
                 unreachable!("this host sets no feature level")
             }
+            ResourceRequest::ReadSendRows { .. } | ResourceRequest::UndoSends { .. } => {
+                unreachable!("no client writes send rows")
+            }
             ResourceRequest::ClearMarkers { from, through } => {
                 let within: Vec<GlobalId> = self.rows.range(*from..=*through).map(|(id, _)| *id).collect();
                 self.cleared = within.into_iter().filter(|id| self.rows[id] == Outcome::Committed).collect();
