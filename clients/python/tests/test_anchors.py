@@ -135,7 +135,7 @@ def test_an_overtaken_call_keeps_no_write_lock_at_sqlite(
 
     async def main() -> None:
         async with handfast.AsyncHandfast(server.url) as client:
-            for before in (2, 4) if begins_at_once else (2, 3, 4, 5):
+            for before in (2, 4, 6) if begins_at_once else range(2, 8):
                 await overtaken(client, before)
 
     # After another test's absent marker, the opening SQL would have one more statement (P161).

@@ -37,13 +37,14 @@ EVENTS: list[tuple[str, list[Any], Any, dict[str, list[str]]]] = [
     # The session begins another transaction by itself, so later rows stay only if the body commits them.
     (ALL, [(*WORK, "rollback", "insert")], EndedByProgram, DEAD),
     (ALL, [(*WORK, "rollback", "insert", "commit")], EndedByProgram, DEAD | OTHER_ROW),
+    (ALL, [(*WORK, "rollback", "insert", "commit", "book")], EndedByProgram, DEAD | OTHER_ROW),
     ("mariadb", [(*WORK, "swallow_deadlock", "insert")], EndedByProgram, DEAD),
     ("postgres mariadb", [("within_without_sql", "book")], EndedByProgram, DEAD),
     (ALL, ["send_on_client", "rollback", "send_on_client"], None, {"shipments": ["client"]}),
     (ALL, [WORK, "rollback", WORK], RolledBack, RETURNED),
     (ALL, ["insert", ("catch", ("savepoint", WORK, "fail"))], RolledBack, RETURNED | OTHER_ROW),
     (ALL, [(*WORK, ("catch", ("savepoint", "insert", "send_on_client", "fail")))], None, DONE),
-    (ALL, [("within", ("catch", ("savepoint", "book", "fail")))], None, {"shipments": ["lamp"]}),
+    (ALL, [("within", ("catch", ("savepoint", "book", "fail")))], None, {}),
 ]
 if IS_NIGHTLY:
     EVENTS += [

@@ -32,6 +32,8 @@ class SendRows:
         self._databases: dict[str, tuple[Sequence[str], Run]] = {}
         self._written: dict[str, wire.SendRows] = {}
         self._count = 0
+        self.was_refused = False
+        """A write has failed for another reason than an outage, such as the end of the database's transaction."""
 
     @property
     def written(self) -> list[wire.SendRows]:
@@ -62,12 +64,15 @@ class SendRows:
                 await run(statements)
             except StillRunning:
                 raise HandfastError(f"a send needs the connection to {name}, where {BUSY}") from None
+            except HandfastError:
+                raise
             except Exception as error:
                 failure = RolledBack(f"{name} has failed: {str(error).strip()}", state.id, is_retryable=False)
                 failure.__cause__ = error
                 state.fail("a send", failure)
                 facts = state.describe(error, wire.DatabaseError.WORK, name)
                 failure.is_retryable = (await state.classify(facts)).retryable
+                self.was_refused = not failure.is_retryable
                 raise
 
 
@@ -95,8 +100,7 @@ class WithinRows:
             raise StillRunning
         for driver in filter(None, (find_driver(self._io, kind, self._connection) for kind in SUPPORTED)):
             await driver.wait_until_free()
-        for sql in statements:
-            await (self._anchor.run(sql, self._run) if self._anchor else self._run([sql]))
+        await (self._anchor.write_row(statements, self._run) if self._anchor else self._run(statements))
 
     async def _run(self, statements: Sequence[str]) -> None:
         if not self._needs_cursor:

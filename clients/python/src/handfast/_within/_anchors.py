@@ -13,7 +13,7 @@ import hashlib
 import itertools
 import secrets
 import time
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from typing import Any
 
 from .. import _wire as wire
@@ -142,11 +142,28 @@ class Anchor:
         if kind == MYSQL and not self.listed:
             await self._replace_savepoint()
         self.savepoint.leave()
-        if kind == POSTGRES and self._may_begin:
-            # A check of its own would come too late, after another task has taken the transaction for an outer one.
-            sql = [f"WITH handfast AS ({sql[0]}) {self._fill(POSTGRES_CHECK)}", *sql[1:]]
         for statement in sql:
-            await self.run(statement)
+            await self.run(self._checked(statement))
+
+    async def write_row(self, sql: Sequence[str], run: Run) -> None:
+        """Runs the statements of a send through another function than the call's."""
+        try:
+            for statement in sql:
+                await self.run(self._checked(statement), run)
+        except Exception:
+            if self._resource.kind == SQLITE:  # The rollback may have come between the check and the insert.
+                with contextlib.suppress(Exception):
+                    await self.run(self._fill(SQLITE_CHECK), run)
+            if not self.is_overtaken:
+                raise
+        if self.is_overtaken:
+            raise EndedByProgram(f"the transaction at {self._name} has ended inside within, and nothing was sent")
+
+    def _checked(self, sql: str) -> str:
+        """A check of its own would come too late, after another task has taken the transaction for an outer one."""
+        if self._resource.kind == POSTGRES and self._may_begin and sql.startswith("INSERT"):
+            return f"WITH handfast AS ({sql}) {self._fill(POSTGRES_CHECK)}"
+        return sql
 
     async def _replace_savepoint(self) -> None:
         """If the savepoint is still there behind the row, the row is in the transaction of the call."""
@@ -160,7 +177,7 @@ class Anchor:
             self.is_overtaken = True
 
     async def run(self, sql: str, run: Run | None = None) -> None:
-        """Runs a statement that follows the anchor, unless the call is overtaken. `run` replaces the call's function.
+        """Runs a statement that follows the anchor, unless the call is overtaken.
 
         Only at SQLite does the check that finds this raise, because the server may have taken another writer's lock
         for the marker row's.

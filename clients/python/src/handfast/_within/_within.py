@@ -164,9 +164,16 @@ class Within:
         """Looks at an exception of the block, before the framework rolls back.
 
         A client's `within` in the block may have found no transaction, as after a swallowed deadlock at MariaDB. If
-        that holds for this connection, the statements since then have committed one by one (P129).
+        that holds for this connection, the statements since then have committed one by one (P129). The same may
+        hold if the row of a send has failed, which keeps the block from reaching the prepare's check.
         """
         state = self._state
+        if self._joins.send_rows.was_refused and state.held.keys and state.is_active():
+            try:
+                await self.leave(execute)
+            except RolledBack as failure:
+                if isinstance(failure, EndedByProgram):
+                    raise failure from error
         failures = [each for each in causes(error, state.outer) if isinstance(each, (EndedByProgram, JoinError))]
         if self.kind != MYSQL or not state.is_active() or all(each.is_retryable for each in failures):
             return
