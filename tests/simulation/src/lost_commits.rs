@@ -240,10 +240,10 @@ impl World {
         let rows = vec![OrderRow { order, id }];
         if self.kind.is_last_resource() {
             self.ask(Commit { id, votes: Votes::default() });
-            self.write(&Change::Decide { id, rows });
+            self.write(&Change::Decide { id, rows, sends: Vec::new() });
             return self.ask(coordinator::Request::Report { id, report: Report::Committed });
         }
-        self.write(&Change::Prepare { xid: id.branch(ledger().bqual()), rows });
+        self.write(&Change::Prepare { xid: id.branch(ledger().bqual()), rows, sends: Vec::new() });
         self.ask(Commit { id, votes: Votes { prepared: vec![ledger()], ..Votes::default() } })
     }
 

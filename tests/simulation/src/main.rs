@@ -6,8 +6,8 @@
 //! - `handfast-simulation reduce PLAN` shrinks a failing plan.
 //! - `handfast-simulation soak FIRST COUNT` runs COUNT seeds starting at FIRST, half of them with clusters, and reports
 //!   progress and crash recoveries per second.
-//! - `handfast-simulation storm FIRST COUNT` does the same with crash storms, and `incidents` with copies, dropped
-//!   tables and restores.
+//! - `handfast-simulation storm FIRST COUNT` does the same with crash storms, `incidents` with copies, dropped
+//!   tables and restores, and `savepoints` with send rows.
 //!
 //! The exit code is 1 if a run fails, and 2 if the arguments are invalid.
 
@@ -33,6 +33,7 @@ fn main() -> ExitCode {
         ["soak", first, count] => seeds(first, count).map(|seeds| soak(seeds, swarm::mixed)),
         ["storm", first, count] => seeds(first, count).map(|seeds| soak(seeds, swarm::storm)),
         ["incidents", first, count] => seeds(first, count).map(|seeds| soak(seeds, swarm::incidents)),
+        ["savepoints", first, count] => seeds(first, count).map(|seeds| soak(seeds, swarm::savepoints)),
         ["reduce", plan @ ..] => read(plan).map(|plan| reduced(&plan)),
         ["history", plan @ ..] => read(plan).map(|plan| print_run(&plan, Tracing::Nothing)),
         plan => read(plan).map(|plan| print_run(&plan, Tracing::Steps)),

@@ -253,11 +253,11 @@ impl World {
         } else if self.resource.kind.is_last_resource() {
             self.ask(user, Commit { id, votes: Votes::default() });
             if !matches!(luck, 1 | 3) {
-                self.write(&Change::Decide { id, rows });
+                self.write(&Change::Decide { id, rows, sends: Vec::new() });
             }
             Tell { id, report: if luck <= 3 { Report::Uncertain } else { Report::Committed } }
         } else {
-            self.write(&Change::Prepare { xid: id.branch(name.bqual()), rows });
+            self.write(&Change::Prepare { xid: id.branch(name.bqual()), rows, sends: Vec::new() });
             Commit { id, votes: Votes { prepared: vec![name], ..Votes::default() } }
         };
         self.server.ask_as(user, self.now, ConnectionId(user.0.into()), Request::Coordinator(last));

@@ -18,6 +18,17 @@ pub fn invoice(body: &str) -> String {
     format!("{}/invoice 0", key(body))
 }
 
+/// The body of a send that a savepoint undoes.
+pub fn undone(body: &str) -> String {
+    format!("{}{UNDONE} 0", key(body))
+}
+
+pub fn is_undone(new: &NewMessage) -> bool {
+    matches!(&new.body, NewBody::Inline(body) if key(&String::from_utf8_lossy(body)).ends_with(UNDONE))
+}
+
+const UNDONE: &str = "/undone";
+
 /// The key of an order.
 pub fn name(number: u32) -> String {
     format!("order-{number}")

@@ -79,6 +79,24 @@ pub fn early(seed: u64) -> Plan {
     Plan::new(Scenario { commit_mode, early, combined: scenario.combined.min(1), ahead: 0, ..scenario })
 }
 
+/// A short plan of [`mixed`], [`early`] or [`incidents`] whose clients write send rows.
+pub fn savepoints(seed: u64) -> Plan {
+    let mut plan = [mixed, early, incidents][(seed % 3) as usize](seed / 3);
+    // A commit that an operator decides without its marker row keeps all its sends.
+    let is_forced = plan.incidents().next().is_some();
+    let scenario = &mut plan.scenario;
+    if scenario.commit_mode.database().is_none() {
+        scenario.commit_mode = CommitMode::MarkerPostgres;
+    }
+    scenario.savepoints = if is_forced { 1 } else { 2 };
+    scenario.cluster = scenario.cluster.min(1);
+    scenario.orders = scenario.orders.min(SAVEPOINT_ORDERS);
+    scenario.imported = scenario.imported.min(scenario.orders);
+    plan
+}
+
+const SAVEPOINT_ORDERS: u32 = 24;
+
 /// A short plan with incidents. Its events are shuffled, and it has only those other faults that the protocol promises to
 /// survive together with them: a commit at a copy is believed if the lookup fails, for example (P160).
 pub fn incidents(seed: u64) -> Plan {

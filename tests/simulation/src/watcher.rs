@@ -218,6 +218,7 @@ fn of_queue(command: &queue::Command) -> Option<(String, Stage)> {
         | queue::Command::StageWork { .. }
         | queue::Command::Unstage { .. }
         | queue::Command::DiscardStaged { .. }
+        | queue::Command::UndoSends { .. }
         | queue::Command::Release { .. }
         | queue::Command::Return { .. }
         | queue::Command::ReturnDelayed { .. }

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use handfast_coordinator as coordinator;
+use handfast_protocol::marker::send_row;
 use handfast_protocol::{ConnectionId, GlobalId, Outcome, Resource, ResourceKind, Settings, Timestamp};
 use handfast_protocol::{ResourceRequest, ResourceResponse};
 use handfast_queue::SettingsInForce;
@@ -85,6 +86,8 @@ struct World {
     /// The workers break C4: they take their transactions in any order, and go on after a failure.
     is_careless: bool,
     has_faults: bool,
+    /// Most transactions write send rows, and make a send that a savepoint undoes (P250).
+    has_savepoints: bool,
     produced: u8,
     resource: Resource,
     database: Database,
@@ -100,7 +103,14 @@ struct World {
 
 /// Plays the run of this seed, up to its first violation. The caller enables a mutant of the cores.
 pub fn play(seed: u64, mutant: Mutant) -> Result<Reached, Violation> {
-    let mut world = World::new(seed, mutant);
+    play_in(World::new(seed, mutant))
+}
+
+pub fn play_with_savepoints(seed: u64) -> Result<Reached, Violation> {
+    play_in(World { has_savepoints: true, ..World::new(seed, Mutant::None) })
+}
+
+fn play_in(mut world: World) -> Result<Reached, Violation> {
     let fault_one_in = [50, 100, 200][world.draw(3)];
     for _ in 0..STEPS {
         if world.draw(fault_one_in) == 0 {
@@ -128,6 +138,7 @@ impl World {
             joins_early: kind != ResourceKind::PostgresMarker && random.coin(),
             is_careless: seed % 5 == 4,
             has_faults: true,
+            has_savepoints: false,
             produced: 0,
             random,
             resource: new_resource(names::ledger(), kind, "", 1),
@@ -272,6 +283,10 @@ impl World {
         Ok(())
     }
 
+    fn has_send_rows(&self, id: GlobalId) -> bool {
+        self.has_savepoints && !self.attempts[&id].is_local() && id.sequence % 4 > 0
+    }
+
     /// Inserts the marker and the rows of a transaction. Returns `None` if that waits for a lock.
     fn write(&mut self, id: GlobalId) -> Option<bool> {
         let Attempt { number, messages, .. } = &self.attempts[&id];
@@ -281,6 +296,8 @@ impl World {
         let is_marked = self.database.mark(*number, id)?;
         self.reached.fenced_out += usize::from(!is_marked);
         messages.iter().for_each(|message| self.database.write(OrderRow { order: message.to_string(), id }));
+        let kept = (1..=messages.len() as u32).filter(|_| self.has_send_rows(id));
+        self.database.write_send_rows(*number, kept.map(|row| send_row(id, row)).collect());
         self.database.close(*number, id);
         Some(is_marked)
     }

@@ -2,6 +2,7 @@
 //! It goes on committing after the loss of its session.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::num::NonZeroU32;
 use std::time::Duration;
 
 use handfast_coordinator::{self as coordinator, EarlyMarker, KnownOutcome, Report, Votes};
@@ -9,7 +10,7 @@ use handfast_protocol::{ConnectionId, CountedBlame, GlobalId, Properties, Reques
 use handfast_queue::leader::{self, Batch, NewMessage};
 use handfast_state_machine::{Event, Refusal, Request, Response};
 
-use super::{BAD, World};
+use super::{BAD, MESSAGES, World};
 use crate::features::message;
 use crate::limits::TRANSACTION_TIMEOUT;
 use crate::names;
@@ -242,8 +243,14 @@ impl World {
             ..message(names::shipments())
         };
         let joining = (!attempt.is_local() && !self.joins_early).then(|| self.resource.clone());
-        let (votes, messages) =
-            (Votes { joining, ..Votes::default() }, attempt.messages.iter().map(shipment).collect());
+        let mut votes = Votes { joining, ..Votes::default() };
+        let mut messages: Vec<NewMessage> = attempt.messages.iter().map(shipment).collect();
+        if self.has_send_rows(id) {
+            // No message has this number, and the database gets no send row for it.
+            messages.push(shipment(&MESSAGES));
+            (1..).zip(&mut messages).for_each(|(row, message)| message.send_row = NonZeroU32::new(row));
+            votes.send_rows.push((names::ledger(), 1..messages.len() as u32 + 1));
+        }
         self.workers[at].chain[place].stage = Stage::Requested;
         self.workers[at].send(Purpose::Advance(id), Request::SendCommit { id, votes, messages });
     }

@@ -32,6 +32,8 @@ pub struct Job {
     pub early: Option<EarlyMarker>,
     /// The client rejects its messages if the prepare finds no marker, as it must where it has no probe (P129).
     pub rejects_absent: bool,
+    /// See [`crate::plan::Scenario::savepoints`].
+    pub savepoints: u32,
     /// See [`crate::plan::Scenario::older`].
     pub is_older: bool,
     /// The client asks to commit before the last resource has done its work.

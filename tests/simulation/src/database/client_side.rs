@@ -14,6 +14,8 @@ pub enum Statement {
     Insert(OrderRow),
     /// Puts a further order into the open transaction.
     Append(OrderRow),
+    /// Writes the send rows that no savepoint undoes. Nobody sees the others (P250).
+    SendRows(Vec<GlobalId>),
     /// Checks that the transaction has not failed and is the one that was begun, and sets the options that make its commit
     /// durable (P6, P13, P48).
     Check,
@@ -98,6 +100,17 @@ impl Database {
                 let reply = if is_open { self.insert(connection, row) } else { Reply::NoTransaction };
                 self.reply(connection, reply);
             }
+            Statement::SendRows(keys) => {
+                let reply = match self.blocks.get_mut(&connection) {
+                    Some(block) if block.has_failed => Reply::Failed,
+                    Some(block) => {
+                        block.sends = keys;
+                        Reply::Done
+                    }
+                    None => Reply::NoTransaction,
+                };
+                self.reply(connection, reply);
+            }
             Statement::Check => {
                 let reply = match self.blocks.get(&connection) {
                     Some(block) if block.has_failed => Reply::Failed,
@@ -121,9 +134,9 @@ impl Database {
                 }
             }
             Statement::Commit => match self.blocks.remove(&connection) {
-                Some(Block { rows, marker: Some(id), .. }) => {
+                Some(Block { rows, sends, marker: Some(id), .. }) => {
                     let waiting = Completion::Client { connection, reply: Reply::Done };
-                    self.write(Change::Decide { id, rows }, Some(waiting));
+                    self.write(Change::Decide { id, rows, sends }, Some(waiting));
                 }
                 Some(_) | None => self.reply(connection, Reply::NoTransaction),
             },
@@ -178,8 +191,8 @@ impl Database {
         let has_slot = self.has_slot();
         self.seen[Probe::NoSlot] += u64::from(!has_slot);
         match self.blocks.remove(&connection) {
-            Some(Block { rows, .. }) if has_slot && !is_taken => {
-                self.end_with(connection, Change::Prepare { xid, rows }, self.has_standby);
+            Some(Block { rows, sends, .. }) if has_slot && !is_taken => {
+                self.end_with(connection, Change::Prepare { xid, rows, sends }, self.has_standby);
             }
             Some(_) | None => self.reply(connection, Reply::NoTransaction),
         }
@@ -244,13 +257,13 @@ impl Database {
         if !self.may_mark(connection, &Statement::Decide { id }, id) {
             return;
         }
-        let rows = self.blocks.remove(&connection).unwrap_or_default().rows;
+        let Block { rows, sends, .. } = self.blocks.remove(&connection).unwrap_or_default();
         if !self.flushes && self.mutant != Mutant::MarksUnflushed {
             self.seen[Probe::Unflushed] += 1;
             return self.reply(connection, Reply::Refused);
         }
         let is_early = self.has_standby || !self.flushes || self.mutant == Mutant::DecidesWithoutFlush;
-        self.end_with(connection, Change::Decide { id, rows }, is_early);
+        self.end_with(connection, Change::Decide { id, rows, sends }, is_early);
     }
 
     /// Writes a client's commit or prepare. If `is_early`, it is visible and confirmed before it is durable.

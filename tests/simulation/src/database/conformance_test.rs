@@ -147,7 +147,7 @@ impl Client for Simulated {
     async fn write_unflushed(&self, id: GlobalId) {
         let mut world = self.world();
         world.begin(id);
-        let change = Change::Decide { id, rows: Vec::new() };
+        let change = Change::Decide { id, rows: Vec::new(), sends: Vec::new() };
         world.execute(Statement::Rollback);
         world.database.live.apply(&change);
         world.database.written.push(super::Written { change, is_visible: true, waiting: None });
@@ -195,7 +195,7 @@ impl Client for Simulated {
 
     async fn prepare_foreign(&self, name: &str) {
         let mut world = self.world();
-        world.database.write(Change::Prepare { xid: foreign(name), rows: Vec::new() }, None);
+        world.database.write(Change::Prepare { xid: foreign(name), rows: Vec::new(), sends: Vec::new() }, None);
         world.settle();
     }
 

@@ -24,7 +24,12 @@ impl Database {
         self.has_server = true;
         // BUSY is never an outcome (P15). A writer blocks no reader.
         let is_locked = self.profile.is_embedded && (!self.blocks.is_empty() || self.is_committing());
-        if is_locked && !matches!(request, ResourceRequest::Inspect { .. } | ResourceRequest::Scan { .. }) {
+        if is_locked
+            && !matches!(
+                request,
+                ResourceRequest::Inspect { .. } | ResourceRequest::Scan { .. } | ResourceRequest::ReadSendRows { .. }
+            )
+        {
             return self.refuse(caller, BUSY);
         }
         let is_last = self.resource.kind != ResourceKind::PostgresTwoPhase;
@@ -46,6 +51,7 @@ impl Database {
             ResourceRequest::Fence { id } => self.fence(caller, request, &[*id]),
             ResourceRequest::FenceAll { ids } => self.fence(caller, request, ids),
             ResourceRequest::ListMarkers { user } => self.respond(caller, Ok(self.live.list(*user))),
+            ResourceRequest::ReadSendRows { rows } => self.respond(caller, Ok(self.live.read(rows, is_last))),
             ResourceRequest::Inspect { ids, .. } | ResourceRequest::Probe { ids, .. } => {
                 // Over ODBC, only a probe that waits can tell an absent marker from an open one (P138).
                 let is_prompt = matches!(request, ResourceRequest::Inspect { is_prompt: true, .. });
@@ -75,6 +81,7 @@ impl Database {
             ResourceRequest::Prepare { .. }
             | ResourceRequest::CommitMany { .. }
             | ResourceRequest::Abort { .. }
+            | ResourceRequest::UndoSends { .. }
             | ResourceRequest::Forget { .. } => {
                 self.refuse(caller, "a database is prepared by its client");
             }

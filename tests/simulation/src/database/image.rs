@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use handfast_checker::history::State as Stage;
 use handfast_coordinator::Identity;
-use handfast_protocol::{CoordinatorId, GlobalId, MarkerCheck, MarkerState, Outcome, ResourceResponse, Xid};
+use handfast_protocol::marker::send_row;
+use handfast_protocol::{CoordinatorId, GlobalId, MarkerCheck, MarkerState, Outcome, ResourceResponse, SendRows, Xid};
 
 /// A row of the table of orders: the order, and the transaction that inserted it. The table has no key, so an order that is
 /// inserted twice is there twice.
@@ -18,12 +19,20 @@ pub struct OrderRow {
 pub struct Image {
     /// The latest attachment of each coordinator (P3).
     pub attachments: BTreeMap<CoordinatorId, Identity>,
+    /// The marker rows, and the send rows of committed transactions (P250).
     pub markers: BTreeMap<GlobalId, Outcome>,
     /// Transactions whose marker row was cleared. A later fence inserts the opposite row, which is never read (P14).
     cleared: BTreeSet<GlobalId>,
     pub orders: Vec<OrderRow>,
     /// The oldest first.
     pub prepared: Vec<(Xid, Vec<OrderRow>)>,
+    /// The send rows of the prepared branches, for which PostgreSQL has locks.
+    prepared_sends: BTreeMap<Xid, Vec<GlobalId>>,
+}
+
+/// Whether this key of the table of markers is that of a send row.
+pub fn is_send_row(key: GlobalId) -> bool {
+    key.coordinator.0.as_u64_pair().0 == send_row(key, 0).coordinator.0.as_u64_pair().0
 }
 
 /// One record of the write-ahead log: a transaction of the database that has committed or prepared.
@@ -36,10 +45,12 @@ pub enum Change {
     Decide {
         id: GlobalId,
         rows: Vec<OrderRow>,
+        sends: Vec<GlobalId>,
     },
     Prepare {
         xid: Xid,
         rows: Vec<OrderRow>,
+        sends: Vec<GlobalId>,
     },
     CommitPrepared {
         xid: Xid,
@@ -122,12 +133,33 @@ impl Image {
         }
     }
 
+    /// The response to `ReadSendRows`.
+    pub fn read(&self, rows: &[SendRows], is_last: bool) -> ResourceResponse {
+        let is_stored = |key: &GlobalId| self.markers.get(key) == Some(&Outcome::Committed);
+        let is_prepared = |key: &GlobalId| {
+            self.prepared_sends.iter().any(|(xid, sends)| GlobalId::try_from(xid) == Ok(*key) || sends.contains(key))
+        };
+        let keys = SendRows::keys(rows).into_iter();
+        ResourceResponse::Listed(keys.filter(|key| if is_last { is_stored(key) } else { is_prepared(key) }).collect())
+    }
+
+    pub fn send_rows(&self) -> impl Iterator<Item = GlobalId> {
+        self.markers.keys().copied().filter(|key| is_send_row(*key))
+    }
+
+    /// A send row that has outlasted its marker row (P253).
+    pub fn stray_send_row(&self) -> Option<GlobalId> {
+        let stored = || self.markers.iter().filter(|(_, outcome)| **outcome == Outcome::Committed);
+        self.send_rows().find(|key| stored().all(|(id, _)| send_row(*id, 0) != GlobalId { sequence: 0, ..*key }))
+    }
+
     pub fn has_prepared(&self, xid: &Xid) -> bool {
         self.prepared.iter().any(|(prepared, _)| prepared == xid)
     }
 
     fn take_prepared(&mut self, xid: &Xid) -> Option<Vec<OrderRow>> {
         let at = self.prepared.iter().position(|(prepared, _)| prepared == xid)?;
+        self.prepared_sends.remove(xid);
         Some(self.prepared.remove(at).1)
     }
 
@@ -135,11 +167,12 @@ impl Image {
         match change {
             Change::Attach(identity) => drop(self.attachments.insert(identity.coordinator, *identity)),
             Change::Insert(row) => self.orders.push(row.clone()),
-            Change::Decide { id, rows } => {
+            Change::Decide { id, rows, sends } => {
                 self.orders.extend(rows.iter().cloned());
-                self.markers.insert(*id, Outcome::Committed);
+                self.markers.extend(sends.iter().chain([id]).map(|key| (*key, Outcome::Committed)));
             }
-            Change::Prepare { xid, rows } => {
+            Change::Prepare { xid, rows, sends } => {
+                self.prepared_sends.insert(xid.clone(), sends.clone());
                 self.prepared.push((xid.clone(), rows.clone()));
             }
             Change::CommitPrepared { xid, id } => {

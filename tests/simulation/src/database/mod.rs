@@ -29,7 +29,7 @@ use crate::server::Caller;
 
 pub use client_side::{Reply, Statement};
 use driver::SLOTS;
-pub use image::{Change, Image, OrderRow};
+pub use image::{Change, Image, OrderRow, is_send_row};
 pub use profile::DatabaseProfile;
 use profile::Undone;
 
@@ -58,6 +58,7 @@ struct Written {
 #[derive(Debug, Clone, Default)]
 struct Block {
     rows: Vec<OrderRow>,
+    sends: Vec<GlobalId>,
     /// The marker row that the transaction has inserted. Others who need the same row wait until the block ends.
     marker: Option<GlobalId>,
     /// In PostgreSQL a statement of the block has failed. Its work is gone, and it accepts no statement but its end (P6).

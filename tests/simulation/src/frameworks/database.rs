@@ -22,6 +22,7 @@ struct Transaction {
     /// The markers, each with the rows of its body.
     markers: Vec<(GlobalId, Vec<OrderRow>)>,
     anchors: Vec<GlobalId>,
+    sends: Vec<GlobalId>,
     /// The markers and anchors whose closing SQL has not run.
     unclosed: usize,
 }
@@ -117,6 +118,11 @@ impl Database {
         }
     }
 
+    /// Writes the send rows that no savepoint undoes (P250).
+    pub fn write_send_rows(&mut self, application: usize, keys: Vec<GlobalId>) {
+        self.open.entry(application).and_modify(|transaction| transaction.sends = keys);
+    }
+
     pub fn close(&mut self, application: usize, id: GlobalId) {
         if self.is_open(id) {
             self.open.entry(application).and_modify(|transaction| transaction.unclosed -= 1);
@@ -130,7 +136,7 @@ impl Database {
         let is_possible = self.kind == ResourceKind::SqliteMarker && is_absent && self.rows().all(|it| it.id != row.id);
         if is_possible {
             let id = absence_row(row.id);
-            self.apply_durably(&Change::Decide { id, rows: vec![OrderRow { id, ..row }] });
+            self.apply_durably(&Change::Decide { id, rows: vec![OrderRow { id, ..row }], sends: Vec::new() });
         }
         is_possible
     }
@@ -139,12 +145,14 @@ impl Database {
     pub fn commit(&mut self, application: usize) -> Vec<GlobalId> {
         let transaction = self.open.remove(&application).filter(|found| found.unclosed == 0 || !self.has_guard());
         let mut stored = Vec::new();
-        let Transaction { markers, anchors, .. } = transaction.unwrap_or_default();
+        let Transaction { markers, anchors, mut sends, .. } = transaction.unwrap_or_default();
         if !self.has_guard() {
-            anchors.into_iter().for_each(|id| self.live.apply(&Change::Decide { id, rows: Vec::new() }));
+            anchors
+                .into_iter()
+                .for_each(|id| self.live.apply(&Change::Decide { id, rows: Vec::new(), sends: Vec::new() }));
         }
         for (id, rows) in markers {
-            self.live.apply(&Change::Decide { id, rows });
+            self.live.apply(&Change::Decide { id, rows, sends: std::mem::take(&mut sends) });
             stored.push(id);
         }
         stored
@@ -194,6 +202,7 @@ impl Database {
                 self.apply_durably(&Change::Clear { ids });
                 ResourceResponse::Done
             }
+            ResourceRequest::ReadSendRows { rows } => self.live.read(rows, true),
             ResourceRequest::CheckMarkers(check) => {
                 let (change, response) = self.live.check(check);
                 change.iter().for_each(|change| self.apply_durably(change));

@@ -69,6 +69,9 @@ pub struct Scenario {
     /// With 1, clients insert the marker row first, as `join` does at MariaDB and SQLite. With 2, they use `within`, and
     /// with 3 they do so over ODBC. It needs a last resource, and at most level 1 of `combined`.
     pub early: u32,
+    /// With 1, most transactions write send rows. With 2, they also make sends that a savepoint undoes (P250). It needs a
+    /// database, and the current feature level.
+    pub savepoints: u32,
     /// With 1, each server is a cluster of three members. With 2, one member of each also starts with the program of
     /// the previous feature level.
     pub cluster: u32,
@@ -128,6 +131,7 @@ impl Default for Scenario {
             receives: 0,
             ahead: 0,
             early: 0,
+            savepoints: 0,
             cluster: 0,
             abandoned: 0,
             sizes: Sizes::default(),
@@ -157,7 +161,7 @@ impl Scenario {
     }
 
     /// The numeric options that are 0 by default, with their words.
-    fn options(&mut self) -> [(&'static str, &mut u32); 23] {
+    fn options(&mut self) -> [(&'static str, &mut u32); 24] {
         [
             ("poisons", &mut self.poisons),
             ("attempts", &mut self.attempts),
@@ -180,6 +184,7 @@ impl Scenario {
             ("receives", &mut self.receives),
             ("ahead", &mut self.ahead),
             ("early", &mut self.early),
+            ("savepoints", &mut self.savepoints),
             ("cluster", &mut self.cluster),
             ("abandoned", &mut self.abandoned),
         ]

@@ -36,6 +36,7 @@ pub fn asked_of_queues(request: &ResourceRequest) -> Option<Request> {
         ResourceRequest::Rollback { xid } => leader::Request::Rollback { xid: xid.clone(), blame: None },
         ResourceRequest::Abort { xid, cause } => leader::Request::Abort { xid: xid.clone(), cause: (**cause).clone() },
         ResourceRequest::Forget { xid } => leader::Request::Forget { xid: xid.clone() },
+        ResourceRequest::UndoSends { xid, rows } => leader::Request::UndoSends { xid: xid.clone(), rows: rows.clone() },
         ResourceRequest::Scan { coordinator } => return Some(recover(*coordinator, None)),
         ResourceRequest::Attach { identity, adopt } => {
             let approach = if *adopt { Approach::Adopt } else { Approach::Again };
@@ -47,6 +48,7 @@ pub fn asked_of_queues(request: &ResourceRequest) -> Option<Request> {
         | ResourceRequest::Probe { .. }
         | ResourceRequest::ListMarkers { .. }
         | ResourceRequest::ClearMarkers { .. }
+        | ResourceRequest::ReadSendRows { .. }
         | ResourceRequest::CheckMarkers(_) => {
             return None;
         }
@@ -104,6 +106,7 @@ pub fn next(request: &ResourceRequest, progress: Progress, response: Result<Resp
             ResourceRequest::Commit { .. }
             | ResourceRequest::Rollback { .. }
             | ResourceRequest::Abort { .. }
+            | ResourceRequest::UndoSends { .. }
             | ResourceRequest::Forget { .. },
             Ok(_),
         ) => Next::Respond(Ok(ResourceResponse::Done)),

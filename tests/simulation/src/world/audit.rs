@@ -97,6 +97,10 @@ impl World {
             let rows = image.orders.iter().map(payload::row).collect();
             let prepared = image.prepared.iter().map(|(xid, _)| xid.to_string()).collect();
             let holding = database.holding();
+            // A restored server deletes no rows of its earlier incarnation.
+            if let Some(key) = image.stray_send_row().filter(|_| self.probes[Probe::Restores] == 0) {
+                self.found(names::LEDGER, Finding::Broken { what: format!("P253: the send row {key} stays") });
+            }
             self.found(names::LEDGER, Finding::Rows { resource: names::LEDGER.to_owned(), rows });
             self.found(names::LEDGER, Finding::Branches { prepared, holding });
         }

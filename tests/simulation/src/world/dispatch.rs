@@ -9,7 +9,7 @@ use handfast_state_machine::{Event, Refusal, Request, Response};
 use super::event::SimEvent;
 use super::{ClientId, FrameId, RunError, Session, SessionId, World};
 use crate::client::{Client, ClientAction, Job, RequestResult, Role};
-use crate::database::{Completion, Connection, Reply};
+use crate::database::{Completion, Connection, Reply, is_send_row};
 use crate::limits::KEEP_ALIVE;
 use crate::names;
 use crate::plan::Mutant;
@@ -187,6 +187,12 @@ impl World {
                 Effect::Damage(id) => self.record_fact("log", Fact::ReportedHeuristic { transaction: id.to_string() }),
                 Effect::Barrier { barrier } if !self.clusters.is_empty() => self.begin_barrier(id, barrier),
                 Effect::Barrier { barrier } => self.push(SimEvent::Barrier { server: id, barrier }),
+                // Without send rows their deletion takes no step, so that the stored plans go as they did when they were found.
+                Effect::Call { call, request: ResourceRequest::ClearMarkers { from, .. }, .. }
+                    if is_send_row(from) && self.plan.scenario.savepoints == 0 =>
+                {
+                    self.step_server(id, Event::Called { call, result: Ok(ResourceResponse::Done) })?;
+                }
                 Effect::Call { call, resource, request: req } => {
                     self.call(Caller { server: self.role_of(id), generation, call }, resource, req)
                 }

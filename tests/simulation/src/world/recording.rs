@@ -84,7 +84,7 @@ impl World {
             Request::Coordinator(coordinator::Request::Commit { id, .. }) => Op::Commit { transaction: id.to_string() },
             // The messages exist only if the transaction commits. So the history may record the sends as done.
             Request::SendCommit { id: committed, messages, .. } => {
-                for message in messages {
+                for message in messages.iter().filter(|message| !payload::is_undone(message)) {
                     let (queue, message) = (message.queue.to_string(), payload::sent(message));
                     let op = Op::Send { transaction: transaction.clone(), queue, message };
                     self.invoke(id, op.clone());
@@ -114,7 +114,8 @@ impl World {
                 return;
             }
             Request::Queue(leader::Request::Send { messages, producer, .. }) => match messages.as_slice() {
-                [message] => {
+                // The history lacks the sends that a savepoint undoes, so A6 finds them if they arrive.
+                [message] if !payload::is_undone(message) => {
                     self.slots[id.0].imports_recorded += u64::from(producer.is_some());
                     Op::Send { transaction, queue: message.queue.to_string(), message: payload::sent(message) }
                 }

@@ -262,7 +262,8 @@ impl World {
     }
 
     fn is_clean(&self) -> bool {
-        let prepared = self.database.as_ref().is_some_and(|database| !database.image().prepared.is_empty());
+        let mut images = self.database.iter().map(|database| database.image());
+        let has_remains = images.any(|image| !image.prepared.is_empty() || image.send_rows().next().is_some());
         let in_doubt = |process: &crate::server::Process| {
             let state = process.node().state();
             // A transaction that had a heuristic outcome stays until an operator has seen it.
@@ -270,7 +271,7 @@ impl World {
                 || state.queue.branches().next().is_some()
         };
         let doubtful = self.originals().iter().any(|id| self.servers[id].process.as_ref().is_none_or(in_doubt));
-        !prepared && !doubtful && self.database.as_ref().is_none_or(|database| database.is_up)
+        !has_remains && !doubtful && self.database.as_ref().is_none_or(|database| database.is_up)
     }
 
     /// Whether the database runs in its clients' processes, as SQLite does.

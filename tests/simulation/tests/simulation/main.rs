@@ -32,6 +32,7 @@ mod replays;
 mod restores;
 mod routing;
 mod rules;
+mod savepoints;
 mod selectors;
 mod swarm;
 mod upgrade;

@@ -147,9 +147,22 @@ const IN_INCIDENTS: [(&str, &str); 19] = [
     ("releases-at-epoch-end", "panicked: P24"),
 ];
 
+/// The same for those that need send rows.
+const WITH_SAVEPOINTS: [(&str, &str); 4] = [
+    ("keeps-undone-sends", "A6: undone"),
+    ("undoes-without-marker", "A17: lost"),
+    ("forgets-send-rows", "A6: undone"),
+    ("clears-send-rows-early", "A7: is lost from"),
+];
+
 /// The line of a mutant that the main simulation detects.
 fn line_of(mutant: Mutant) -> Option<&'static (&'static str, &'static str)> {
-    EXPECTED.iter().chain(&IN_CLUSTERS).chain(&IN_INCIDENTS).find(|(name, _)| *name == mutant.name())
+    EXPECTED
+        .iter()
+        .chain(&IN_CLUSTERS)
+        .chain(&IN_INCIDENTS)
+        .chain(&WITH_SAVEPOINTS)
+        .find(|(name, _)| *name == mutant.name())
 }
 
 /// Returns a plan that detects the mutant for the expected reason.
@@ -158,6 +171,7 @@ fn detect(mutant: Mutant) -> Option<Plan> {
     let plan_of = match line {
         _ if IN_CLUSTERS.contains(line) => swarm::cluster,
         _ if IN_INCIDENTS.contains(line) => swarm::incidents,
+        _ if WITH_SAVEPOINTS.contains(line) => swarm::savepoints,
         _ => swarm::plan,
     };
     let (kind, words) = expected.split_once(": ").unwrap_or((expected, ""));

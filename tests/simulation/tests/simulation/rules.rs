@@ -256,6 +256,15 @@ const RULES: &[(&str, &str, &[&str])] = &[
         "an order is booked, and never shipped",
         &["client/tests/client/transaction.rs::p246_a_commit_after_a_refused_send_rolls_back"],
     ),
+    ("P251", "an article is shipped that was never booked", &["keeps-undone-sends"]),
+    ("P251", "a failover loses the commit, and the message is consumed without its sends", &["undoes-without-marker"]),
+    ("P251", "a new leader commits the sends that were undone", &["forgets-send-rows"]),
+    (
+        "P252",
+        "a send that repeats an undone one is dropped too",
+        &["tests/e2e/savepoints.rs::p252_an_idempotent_send_that_is_undone_can_be_repeated"],
+    ),
+    ("P253", "a read finds the marker row alone, and drops every send", &["clears-send-rows-early"]),
     (
         "S47",
         "whoever is on the network path reads the rows and the password",

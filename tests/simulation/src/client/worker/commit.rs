@@ -23,7 +23,7 @@ impl Worker {
         let prepared = if is_prepared { vec![names::ledger()] } else { Vec::new() };
         let Attempt { id, is_delegated, .. } = *self.attempt();
         let joining = self.job.joining.clone().filter(|_| self.has_rows || is_delegated);
-        let votes = Votes { prepared, joining, send_rows: Vec::new() };
+        let votes = Votes { prepared, joining, send_rows: self.named_send_rows() };
         if self.job.combines {
             let messages = self.messages_to_send();
             let request = Request::SendCommit { id, votes, messages };

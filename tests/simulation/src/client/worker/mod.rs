@@ -4,6 +4,7 @@
 
 mod commit;
 mod receiving;
+mod savepoints;
 mod step;
 mod working;
 
@@ -109,6 +110,7 @@ impl Worker {
             Step::Pausing
             | Step::Marking
             | Step::Inserting
+            | Step::WritingSendRows
             | Step::Checking
             | Step::Preparing
             | Step::Probing
@@ -138,6 +140,7 @@ impl Worker {
                 self.has_rows = true;
                 self.insert();
             }
+            (Step::WritingSendRows, Reply::Done) => self.after_rows(),
             (Step::Checking, Reply::Done) => self.commit(),
             (Step::Preparing, Reply::Done) => {
                 self.has_rows = false;
@@ -151,7 +154,7 @@ impl Worker {
                 self.attempt_mut().blame = Some(Blame::Unknown { error: format!("null in {OUTCOME_TABLE}") });
                 self.roll_back();
             }
-            (Step::Marking | Step::Inserting | Step::Checking | Step::Preparing, reply) => {
+            (Step::Marking | Step::Inserting | Step::WritingSendRows | Step::Checking | Step::Preparing, reply) => {
                 // The database rolls back the transaction of a lost connection. If a branch was prepared, the coordinator finds
                 // it by its name (P8).
                 self.actions.push(ClientAction::HangUp);

@@ -26,6 +26,7 @@ pub enum Step {
     /// The insert of an early marker.
     Marking,
     Inserting,
+    WritingSendRows,
     Sending,
     EndingBranch,
     Checking,

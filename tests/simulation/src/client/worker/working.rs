@@ -1,5 +1,7 @@
 //! A worker's steps from the start of a transaction to the commit request.
 
+use std::num::NonZeroU32;
+
 use handfast_coordinator::{self as coordinator, EarlyMarker};
 use handfast_protocol::{Properties, ResourceKind};
 use handfast_queue::leader::{self, MoveTarget, NewMessage, RequestRefused};
@@ -148,15 +150,19 @@ impl Worker {
 
     /// Inserts the next order, or goes on after the last one.
     pub(super) fn insert(&mut self) {
-        let Attempt { id, batch, inserted, is_delegated, .. } = self.attempt();
+        let Attempt { id, batch, inserted, .. } = self.attempt();
         let Some(order) = batch.messages.get(*inserted) else {
-            return if *is_delegated { self.decide() } else { self.send() };
+            return if self.has_send_rows() { self.write_send_rows() } else { self.after_rows() };
         };
         let row = OrderRow { order: payload::text(order), id: *id };
         let begins = *inserted == 0 && self.job.early.is_none();
         let statement = if begins { Statement::Insert(row) } else { Statement::Append(row) };
         self.step = Step::Inserting;
         self.actions.push(ClientAction::Execute(statement));
+    }
+
+    pub(super) fn after_rows(&mut self) {
+        if self.attempt().is_delegated { self.decide() } else { self.send() }
     }
 
     fn found_nothing(&mut self) {
@@ -173,8 +179,9 @@ impl Worker {
         let Some(next) = self.messages_to_send().into_iter().nth(self.attempt().sent) else { return self.end_branch() };
         self.step = Step::Sending;
         let Attempt { id, xid, sent, batch, .. } = self.attempt();
-        let per_order = 1 + usize::from(self.job.sends_invoices);
-        if self.job.moves && sent.is_multiple_of(per_order) && id.sequence % 4 < 2 {
+        let per_order = 1 + usize::from(self.job.sends_invoices) + usize::from(self.place_of_undone().is_some());
+        let is_shipment = sent % per_order == usize::from(self.place_of_undone() == Some(0));
+        if self.job.moves && is_shipment && id.sequence % 4 < 2 {
             let order = &batch.messages[sent / per_order];
             let (id, from) = (order.message.id, order.key);
             let (xid, way) = (xid.clone(), MoveTarget::To(self.job.to.clone()));
@@ -191,8 +198,11 @@ impl Worker {
         for order in &batch.messages {
             let shipment = payload::text(order);
             let invoice = self.job.sends_invoices.then(|| payload::invoice(&shipment));
+            let undone = self.place_of_undone().map(|place| (place, payload::undone(&shipment)));
+            let mut bodies: Vec<String> = std::iter::once(shipment).chain(invoice).collect();
+            undone.into_iter().for_each(|(place, body)| bodies.insert(place, body));
             let correlation_id = &order.message.properties.correlation_id;
-            messages.extend(std::iter::once(shipment).chain(invoice).map(|body| NewMessage {
+            messages.extend(bodies.into_iter().map(|body| NewMessage {
                 // The label tells the checker which transaction sent the message.
                 properties: Properties {
                     label: id.to_string(),
@@ -202,6 +212,9 @@ impl Worker {
                 order_key: order.order_key.clone(),
                 ..new_message(self.job.to.clone(), body)
             }));
+        }
+        if self.has_send_rows() {
+            (1..).zip(&mut messages).for_each(|(row, message)| message.send_row = NonZeroU32::new(row));
         }
         messages
     }
