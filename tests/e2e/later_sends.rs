@@ -10,7 +10,7 @@ use crate::harness::{Server, until};
 use crate::http::request;
 
 /// Registers a new database as `shop`, and connects to it.
-async fn shop(coordinator: &Server) -> (PostgresServer, Client) {
+pub async fn shop(coordinator: &Server) -> (PostgresServer, Client) {
     let postgres = PostgresServer::start(Options::default()).unwrap();
     coordinator.run(&["resource", "add", "shop", "--postgres", &postgres.url()]).done();
     let database = connect(&postgres.url()).await.unwrap();
@@ -33,7 +33,7 @@ async fn send_within(handfast: &Handfast, database: &mut Client, body: &str, opt
 }
 
 /// Waits until these are the messages that can be received.
-fn await_orders(server: &Server, bodies: &[&str]) {
+pub fn await_orders(server: &Server, bodies: &[&str]) {
     let peek = || server.run(&["peek", "orders", "--count", "100", "--output", "json"]).json();
     until("the orders arrive", || peek().as_array().unwrap().len() == bodies.len());
     assert_eq!(Vec::from_iter(peek().as_array().unwrap().iter().map(|it| it["body"].as_str().unwrap())), bodies);

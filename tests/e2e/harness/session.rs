@@ -136,7 +136,7 @@ impl Session {
 
 pub fn commit(gtrid: &str, prepared: &[&str]) -> Ask {
     let prepared = prepared.iter().map(ToString::to_string).collect();
-    Ask::Commit(v1::Commit { gtrid: gtrid.to_owned(), prepared, messages: Vec::new(), joining: None })
+    Ask::Commit(v1::Commit { gtrid: gtrid.to_owned(), prepared, ..v1::Commit::default() })
 }
 
 /// With the lowest version that a server accepts.

@@ -100,6 +100,9 @@ impl Member {
                     unreachable!("no path has an early marker or a second epoch")
                 }
                 ResourceRequest::CommitMany { .. } => unreachable!("no path has a service"),
+                ResourceRequest::ReadSendRows { .. } | ResourceRequest::UndoSends { .. } => {
+                    unreachable!("no path has send rows")
+                }
                 ResourceRequest::CheckMarkers(check) => {
                     let watermark = check.next.or(check.expected);
                     ResourceResponse::Checked(handfast_protocol::MarkersFound { watermark, missing: Vec::new() })

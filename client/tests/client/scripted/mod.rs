@@ -213,7 +213,7 @@ impl Peer {
         let Ask::Commit(mut commit) = ask else { panic!("{ask:?}") };
         self.joined = commit.joining.take();
         let prepared = prepared.iter().map(|name| (*name).to_owned()).collect();
-        assert_eq!(commit, v1::Commit { gtrid: gtrid.to_string(), prepared, messages: Vec::new(), joining: None });
+        assert_eq!(commit, v1::Commit { gtrid: gtrid.to_string(), prepared, ..v1::Commit::default() });
         id
     }
 

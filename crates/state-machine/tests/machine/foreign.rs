@@ -175,6 +175,7 @@ fn p100_a_session_neither_lists_nor_ends_the_branches_of_handfasts_coordinators(
             leader::Request::Commit { xid: xid.clone(), one_phase: false },
             leader::Request::Prepare { xid: xid.clone() },
             leader::Request::Forget { xid: xid.clone() },
+            leader::Request::UndoSends { xid: xid.clone(), rows: [1].into() },
         ]
     };
     let resolve = leader::Request::Resolve { xid: own.clone(), outcome: Some(Outcome::RolledBack), force: true };

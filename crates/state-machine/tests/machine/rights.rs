@@ -226,6 +226,7 @@ fn of_queues(things: &Things) -> Vec<Row> {
         ("branch-rollback", Given::Manager(Rights::COORDINATE), Q::Rollback { xid: xid(), blame: None }, STARTER),
         ("branch-recover", Given::Manager(Rights::COORDINATE), Q::Recover { of: None, after: None, limit: 1 }, GIVEN),
         ("branch-forget", Given::Manager(Rights::COORDINATE), Q::Forget { xid: xid() }, STARTER),
+        ("undo-sends", Given::Manager(Rights::COORDINATE), Q::UndoSends { xid: xid(), rows: [1].into() }, STARTER),
         ("show-dead-letter", Given::Queue(Rights::PEEK_MESSAGE), Q::ShowDeadLetter { id: things.letter }, Q_ONLY),
         (
             "return-dead-letters",

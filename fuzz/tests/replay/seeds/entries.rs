@@ -199,7 +199,7 @@ fn coordinator_commands() -> Vec<coordinator::Command> {
     vec![
         Command::AddResource { resource },
         Command::RemoveResource { name: name("ledger") },
-        Command::Delegate { id: id(), resource: name("ledger"), branches: branches(), chain: None },
+        Command::Delegate { id: id(), resource: name("ledger"), branches: branches(), chain: None, send_rows: 0..0 },
         Command::Decide { id: id(), branches: branches() },
         Command::Conclude {
             id: id(),

@@ -78,6 +78,7 @@ fn send() -> v1::Send {
         order_key: String::new(),
         options: None,
         reserved_id: String::new(),
+        send_row: 1,
     };
     v1::Send {
         transaction: transaction(),
@@ -256,6 +257,7 @@ fn asks() -> Vec<(&'static str, Ask)> {
                 gtrid: gtrid.clone(),
                 prepared: vec![resource.clone()],
                 messages: Vec::new(),
+                send_rows: vec![v1::SendRows { resource: resource.clone(), first: 1, last: 2 }],
                 joining: Some(v1::Resource {
                     name: resource.clone(),
                     kind: "postgres-marker".to_owned(),

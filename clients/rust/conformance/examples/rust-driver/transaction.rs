@@ -64,13 +64,20 @@ impl Work {
     pub async fn within(client: &Handfast, command: &Command, mut executor: Executor) -> Result<Work, Failure> {
         let mut transaction = client.begin().await?;
         transaction.open_within(&command.resource, &mut executor, |it, sql| Box::pin(it.execute(sql))).await?;
-        Ok(Work { executor: Some(executor), ends_with_body: true, ..Work::joined(transaction) })
+        let mut work = Work { executor: Some(executor), ends_with_body: true, ..Work::joined(transaction) };
+        work.write_rows().await.map(|()| work)
     }
 
     pub async fn enter(&mut self, command: &Command, mut executor: Executor) -> Answer {
         self.begun().await?.open_within(&command.resource, &mut executor, |it, sql| Box::pin(it.execute(sql))).await?;
         self.executor = Some(executor);
-        Ok(json!({}))
+        self.write_rows().await.map(|()| json!({}))
+    }
+
+    /// The suite runs its statements without `WithinScope::db`, which does this.
+    async fn write_rows(&mut self) -> Result<(), Failure> {
+        let (Some(transaction), Some(executor)) = (&mut self.transaction, &mut self.executor) else { return Ok(()) };
+        Ok(transaction.write_within_rows(executor, |it, sql| Box::pin(it.execute(sql))).await?)
     }
 
     /// Ends the body or the transaction, with the error of an earlier command if the command names one.
@@ -149,6 +156,7 @@ impl Work {
                     command,
                     reply_with(&request, command.only_message()?, command.send_options()?)
                 );
+                self.write_rows().await?;
             }
             "reject" => {
                 let message = self.message(command)?;
@@ -192,7 +200,7 @@ impl Work {
         } else {
             ids = transaction.send_batch_with(queue, messages, options).await?;
         }
-        Ok(sent(&ids, false))
+        self.write_rows().await.map(|()| sent(&ids, false))
     }
 
     async fn receive(&mut self, command: &Command) -> Result<Vec<Received>, Failure> {

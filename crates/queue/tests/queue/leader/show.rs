@@ -42,6 +42,7 @@ impl World {
             Command::StageWork { stage, part, work } => {
                 format!("StageWork {} part {part} {}", ordinal(stage.0), self.show_work(work))
             }
+            Command::UndoSends { rows, .. } => format!("UndoSends rows {rows:?}"),
             Command::DiscardStaged { stage, ids } => format!("DiscardStaged {} sends {}", ordinal(stage.0), ids.len()),
             Command::Unstage { stages, bodies } => {
                 let list = |ordinals: Vec<String>| format!("[{}]", ordinals.join(" "));
