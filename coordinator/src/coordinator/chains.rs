@@ -180,8 +180,8 @@ impl Coordinator {
         }
     }
 
-    /// Follows a commit at the database. The client then starts the successor, although the conclusion may wait for send
-    /// rows (P251).
+    /// Follows a commit at the database. The client then starts the successor, although the conclusion may wait for
+    /// send rows (P251).
     pub(super) fn pass_turn(&mut self, id: GlobalId) {
         let Some(next) = self.successors(id).next().filter(|_| self.transactions[&id].link.turn == Turn::Now) else {
             return;

@@ -15,7 +15,9 @@ fn any_command() -> impl Strategy<Value = (u8, Command)> {
         1 => names.clone().prop_map(|text| Command::AddResource { resource: resource(text) }),
         1 => names.clone().prop_map(|text| Command::RemoveResource { name: name(text) }),
         4 => (ids.clone(), names.clone(), some.clone())
-            .prop_map(|(id, to, branches)| Command::Delegate { id, resource: name(to), branches, chain: None, send_rows: 0..0 }),
+            .prop_map(|(id, to, branches)| {
+                Command::Delegate { id, resource: name(to), branches, chain: None, send_rows: 0..0 }
+            }),
         4 => (ids.clone(), some).prop_map(|(id, branches)| Command::Decide { id, branches }),
         6 => (ids.clone(), outcomes, prop::bool::weighted(0.1))
             .prop_map(|(id, outcome, forced)| Command::Conclude { id, outcome, forced: forced.then_some(crate::Forced::Unreachable) }),

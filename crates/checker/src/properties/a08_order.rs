@@ -111,8 +111,8 @@ fn read_alone(analysis: &Analysis<'_>, sends: &[&Send<'_>], verdict: &mut Verdic
     }
 }
 
-/// The times from the commit of a send to that of an earlier one of its sender, who has not waited for that. The sends that
-/// commit meanwhile may get their places afterwards (P210).
+/// The times from the commit of a send to that of an earlier one of its sender, who has not waited for that. The
+/// sends that commit meanwhile may get their places afterwards (P210).
 fn waits<'a>(analysis: &Analysis<'_>, sends: impl Iterator<Item = &'a Send<'a>>) -> Vec<Range<usize>> {
     let mut latest: BTreeMap<&str, usize> = BTreeMap::new();
     let wait = |send: &'a Send<'a>| {

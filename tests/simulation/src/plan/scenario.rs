@@ -69,8 +69,8 @@ pub struct Scenario {
     /// With 1, clients insert the marker row first, as `join` does at MariaDB and SQLite. With 2, they use `within`, and
     /// with 3 they do so over ODBC. It needs a last resource, and at most level 1 of `combined`.
     pub early: u32,
-    /// With 1, most transactions write send rows. With 2, they also make sends that a savepoint undoes (P250). It needs a
-    /// database, and the current feature level.
+    /// With 1, most transactions write send rows. With 2, they also make sends that a savepoint undoes (P250). It
+    /// needs a database, and the current feature level.
     pub savepoints: u32,
     /// With 1, each server is a cluster of three members. With 2, one member of each also starts with the program of
     /// the previous feature level.

@@ -187,7 +187,7 @@ impl World {
                 Effect::Damage(id) => self.record_fact("log", Fact::ReportedHeuristic { transaction: id.to_string() }),
                 Effect::Barrier { barrier } if !self.clusters.is_empty() => self.begin_barrier(id, barrier),
                 Effect::Barrier { barrier } => self.push(SimEvent::Barrier { server: id, barrier }),
-                // Without send rows their deletion takes no step, so that the stored plans go as they did when they were found.
+                // Without send rows their deletion takes no step, so that stored plans keep their order of events.
                 Effect::Call { call, request: ResourceRequest::ClearMarkers { from, .. }, .. }
                     if is_send_row(from) && self.plan.scenario.savepoints == 0 =>
                 {

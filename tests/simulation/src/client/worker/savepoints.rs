@@ -12,7 +12,7 @@ use crate::database::Statement;
 use crate::{names, payload};
 
 impl Worker {
-    /// The others send as if before their database had joined. They must not overtake a transaction whose rows are read.
+    /// The others send as if before their database had joined. They must not overtake one whose rows are read.
     pub(super) fn has_send_rows(&self) -> bool {
         self.job.savepoints > 0 && self.attempt().id.sequence % 5 != 3
     }
