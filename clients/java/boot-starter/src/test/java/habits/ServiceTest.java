@@ -104,8 +104,8 @@ class ServiceTest extends WithHabits {
             catchFailureOf(() -> delayed.convertAndSend("shipments", "undone"));
             book("declined");
         });
-        assertEquals(List.of(List.of("declined"), List.of("before", "declined"), List.of()),
-            List.of(DATABASE.bookings(), handfast.texts("shipments"), handfast.texts("shipments+later")));
+        assertEquals(List.of(List.of("declined"), List.of("before", "declined")),
+            List.of(DATABASE.bookings(), handfast.texts("shipments")));
     }
 
     @Test

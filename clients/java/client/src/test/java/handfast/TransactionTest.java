@@ -136,6 +136,27 @@ class TransactionTest {
 
     @ParameterizedTest
     @ValueSource(booleans = {false, true})
+    void aSendDuringACopyFailsAtOnce(boolean joins) throws Exception {
+        try (Transaction tx = hf.begin(); Connection db = ledger.connect()) {
+            if (joins) {
+                tx.join("ledger", db);
+            } else {
+                db.setAutoCommit(false);
+                tx.enlistWithin("ledger", db.createStatement()::execute);
+            }
+            var copy = db.unwrap(BaseConnection.class).getCopyAPI().copyIn("copy booking from stdin");
+            var error = assertThrows(RolledBackException.class, () -> tx.send(queue, Message.text("never")));
+            assertTrue(error.getMessage().contains("read the rows first"), error.getMessage());
+            copy.endCopy();
+            if (joins) {
+                assertThrows(RolledBackException.class, tx::commit);
+            }
+        }
+        assertEquals(List.of("order"), server.texts(queue));
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
     void aRefusedRollbackKeepsTheTransactionFromCommitting(boolean afterBadValue) throws Exception {
         try (Transaction tx = hf.begin()) {
             Connection db = tx.join("ledger", pool("postgres"));

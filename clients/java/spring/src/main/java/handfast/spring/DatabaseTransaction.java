@@ -161,7 +161,8 @@ final class DatabaseTransaction {
         return found.size() == 1 ? found.get(0) : null;
     }
 
-    void execute(String sql) throws SQLException {
+    /** {@code isTimed}: the statement is subject to the transaction's timeout. */
+    void execute(String sql, boolean isTimed) throws SQLException {
         if (connection == null) {
             if (!TransactionSynchronizationManager.hasResource(dataSource)) {
                 throw new IllegalStateException("the transaction manager does not manage this DataSource; "
@@ -177,7 +178,7 @@ final class DatabaseTransaction {
             }
         }
         try (Statement statement = connection.createStatement()) {
-            if (!isFailed) {
+            if (isTimed && !isFailed) {
                 DataSourceUtils.applyTransactionTimeout(statement, dataSource);
             }
             statement.execute(sql);

@@ -34,6 +34,7 @@ final class ListenerTransaction {
     private int isolation;
     private boolean isReadOnly;
     private boolean isEnlisted;
+    private boolean isOpened;
     private boolean isEnding;
     /** Null without a timeout. */
     private Instant deadline;
@@ -173,12 +174,15 @@ final class ListenerTransaction {
         DatabaseTransaction next = new DatabaseTransaction(manager, definition, settings.dataSource);
         next.begin();
         database = next;
+        isOpened = false;
         if (isEnlisted) {
             messages.restartWithin();
         } else {
-            messages.enlistWithin(settings.resource, sql -> database.execute(sql));
+            // A failed send fails the whole delivery, so a service's timeout must not apply to the send's row.
+            messages.enlistWithin(settings.resource, sql -> database.execute(sql, !isOpened || isEnding));
             isEnlisted = true;
         }
+        isOpened = true;
         database.afterFailure(() -> {
             // A listener that ends the transaction itself must not make its further sends durable.
             if (isEnding) {
