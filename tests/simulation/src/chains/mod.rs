@@ -284,7 +284,7 @@ impl World {
     }
 
     fn has_send_rows(&self, id: GlobalId) -> bool {
-        self.has_savepoints && !self.attempts[&id].is_local() && id.sequence % 4 > 0
+        self.has_savepoints && !self.attempts[&id].is_local() && !id.sequence.is_multiple_of(4)
     }
 
     /// Inserts the marker and the rows of a transaction. Returns `None` if that waits for a lock.
