@@ -30,6 +30,7 @@ mod passing_on;
 mod pressure;
 mod protection;
 mod reference;
+mod savepoints;
 mod script;
 mod selectors;
 mod topics;

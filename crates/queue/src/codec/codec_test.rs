@@ -161,6 +161,7 @@ fn commands() -> Vec<(&'static str, Command)> {
         ("forget senders", Command::ForgetSenders),
         ("await schema", Command::AwaitSchema { message: key(1), error: GroupId(7) }),
         ("discard staged", Command::DiscardStaged { stage: StageId(8), ids: [id(5)].into() }),
+        ("undo sends", Command::UndoSends { xid: xid(), stage: Some(StageId(8)), rows: [2, 3].into() }),
         ("set aside", Command::SetAside { messages: vec![key(1)] }),
         (
             "send once",
@@ -369,6 +370,7 @@ const FIXTURES: &[(&str, &str)] = &[
     ("forget senders", "011b"),
     ("await schema", "012003040107"),
     ("discard staged", "011c08010000000000000000000000000198c5f205"),
+    ("undo sends", "00"),
     ("set aside", "011201030401"),
     ("send once", "01130161fb581b00"),
     ("create temporary queue", "0115064f726465727302010133030a313037333734313832340137"),

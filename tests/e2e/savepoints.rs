@@ -1,0 +1,84 @@
+//! A rollback to a savepoint undoes the sends inside it (P250 to P253). The conformance suite has each client's cases.
+
+use handfast_client::tokio_postgres::Client;
+use handfast_client::worker::HandlerError;
+use handfast_client::{Handfast, Message, SendOptions, WithinScope};
+
+use crate::harness::{Server, until};
+use crate::http::request;
+use crate::later_sends::{await_orders, shop};
+
+type Scope<'a> = WithinScope<'a, Client>;
+
+/// Leaves the database's transaction open.
+async fn within(server: &Server, db: &mut Client, work: impl AsyncFnOnce(&mut Scope<'_>) -> Result<(), HandlerError>) {
+    let handfast = Handfast::connect(&server.url()).await.unwrap();
+    db.batch_execute("begin").await.unwrap();
+    handfast.within("shop", db, |db, sql| Box::pin(db.batch_execute(sql)), work).await.unwrap();
+}
+
+/// Sends in a savepoint, which `end` then releases or rolls back.
+async fn send(tx: &mut Scope<'_>, body: &str, options: SendOptions, end: &str) -> Result<(), HandlerError> {
+    tx.db().await?.batch_execute("savepoint line").await?;
+    tx.send_with("orders", Message::text(body), options).await?;
+    Ok(tx.db().await?.batch_execute(end).await?)
+}
+
+const KEEP: &str = "release line";
+const UNDO: &str = "rollback to line; release line";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn p251_a_new_leader_reads_the_rows_of_staged_sends_and_then_deletes_them() {
+    let mut server = Server::start().with_queues(&["orders"]);
+    let (postgres, mut db) = shop(&server).await;
+    let (is_kept, padding) = (|number: &u32| number % 500 == 1, " ".repeat(2_000));
+    within(&server, &mut db, async |tx| {
+        for number in 0..1_200 {
+            let (body, end) = if is_kept(&number) { (number.to_string(), KEEP) } else { (padding.clone(), UNDO) };
+            send(tx, &body, SendOptions::new(), end).await?;
+        }
+        Ok(())
+    })
+    .await;
+    server.kill();
+    db.batch_execute("commit").await.unwrap();
+    server.start_again();
+    await_orders(&server, &["1", "501", "1001"]);
+    assert_eq!(server.queue("orders")["messages"], 3);
+
+    // The rows of an earlier epoch go with those of the next transaction.
+    within(&server, &mut db, async |tx| send(tx, "last", SendOptions::new(), KEEP).await).await;
+    db.batch_execute("commit").await.unwrap();
+    let left = || postgres.psql("select count(*) from handfast.handfast_outcome where outcome = 'committed'").unwrap();
+    until("all rows are deleted", || left().trim() == "0");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn p252_an_idempotent_send_that_is_undone_can_be_repeated() {
+    let server = Server::start().with_queues(&["orders"]);
+    let (_postgres, mut db) = shop(&server).await;
+    let steps = [("a", UNDO), ("a", KEEP), ("a", KEEP), ("b", KEEP), ("b", UNDO), ("b", KEEP), ("c", UNDO)];
+    within(&server, &mut db, async |tx| {
+        for (key, end) in steps {
+            send(tx, key, SendOptions::new().once(key), end).await?;
+        }
+        Ok(())
+    })
+    .await;
+    db.batch_execute("commit").await.unwrap();
+    await_orders(&server, &["a", "b"]);
+    server.run_all(&["send orders a --once a", "send orders c --once c"]);
+    await_orders(&server, &["a", "b", "c"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_row_over_http_needs_a_database_and_a_number_within_the_limit() {
+    let server = Server::start().with_queues(&["orders"]);
+    let _shop = shop(&server).await;
+    let id = request(&server, "POST /v1/transactions", "").header("handfast-transaction").unwrap().to_owned();
+    let send =
+        |row| request(&server, &format!("POST /v1/transactions/{id}/messages?queue=orders&row={row}"), "").status;
+    assert_eq!(send(1), 400);
+    request(&server, &format!("POST /v1/transactions/{id}/enlist?resource=shop"), "");
+    assert_eq!([0, 1_000_001, -1, 1].map(send), [400, 400, 400, 201]);
+}
