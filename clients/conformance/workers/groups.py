@@ -263,8 +263,8 @@ def repeats_no_row(job: Job) -> None:
     call = job.call(B)
     # A driver that refuses the row has ended the call, and the group may be repeated.
     if has_written := call.ask(f"sql insert into booking values ('{call.body}')") == "ok":
-        assert call.ask(f"send {job.sent} {call.body}") == "ok"
-        call.end("fail no such customer")
+        # The send's row may fail, which ends the call too.
+        call.end(f"send {job.sent} {call.body}", "fail no such customer")
     eventually(lambda: job.is_called(A) or job.dead.show()["messages"] == len(FOUR))
     assert not job.is_called(A) if has_written else call.body not in job.rows()
     assert job.sent.texts() == []
