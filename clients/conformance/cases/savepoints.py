@@ -9,7 +9,8 @@ from proxy import REPORT_OUTCOME, Proxy
 from stored import Database, Queue, eventually
 from work import KINDS, Queues, Unit, on
 
-IN_BOTH_MODES = pytest.mark.parametrize("mode", [pytest.param("join", marks=pytest.mark.needs("databases")), "within"])
+JOINED = pytest.mark.needs("joined-savepoints")
+IN_BOTH_MODES = pytest.mark.parametrize("mode", [pytest.param("join", marks=JOINED), "within"])
 
 
 def send_around_savepoints(unit: Unit, queue: Queue) -> list[str]:
@@ -42,7 +43,7 @@ def check_nested_savepoints(hf: Handle, queue: Queue, database: Database, mode: 
     assert queue.texts() == ["first", *kept]
 
 
-@pytest.mark.needs("databases")
+@JOINED
 @on(*KINDS)
 def test_nested_savepoints_after_a_join(hf: Handle, queue: Queue, database: Database) -> None:
     check_nested_savepoints(hf, queue, database, "join")

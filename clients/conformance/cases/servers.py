@@ -79,7 +79,7 @@ def test_a_missing_queue_or_resource_counts_nothing_at_another_server(
 
 
 @pytest.mark.needs("savepoints")
-@pytest.mark.parametrize("mode", ["join", "within"])
+@pytest.mark.parametrize("mode", [pytest.param("join", marks=pytest.mark.needs("joined-savepoints")), "within"])
 def test_a_savepoint_undoes_a_send_to_another_server(driver: Driver, world: World, queues: Queues, mode: str) -> None:
     (orders, _), shipments = one_order(world, queues), Queue(world.south)
     tx = driver.connect(world.coordinator.url).begin()

@@ -10,7 +10,10 @@ namespace Handfast.Conformance;
 internal sealed class Commands(Driver driver)
 {
     private static readonly string[] Capabilities =
-        ["postgres", "mysql", "sqlite", "cancellation", "threads", "shared-transactions", "shared-connections"];
+    [
+        "postgres", "mysql", "sqlite", "cancellation", "threads",
+        "shared-transactions", "shared-connections", "joined-savepoints",
+    ];
 
     private static readonly object Done = new();
 

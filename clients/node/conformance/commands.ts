@@ -6,7 +6,7 @@ import type { Command } from "./values.js";
 
 const CAPABILITIES = [
   ...["postgres", "mysql", "sqlite", "cancellation"],
-  ...["shared-transactions", "shared-connections", "dynamic-types"],
+  ...["shared-transactions", "shared-connections", "joined-savepoints", "dynamic-types"],
 ];
 
 const objects = new Map<string, object>();

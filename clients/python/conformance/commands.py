@@ -31,7 +31,7 @@ from handfast.worker._loop import run_handlers
 
 CAPABILITIES = [
     *("postgres", "mysql", "sqlite", "virtuoso", "threads", "fork"),
-    *("shared-transactions", "shared-connections", "serialization", "dynamic-types"),
+    *("shared-transactions", "shared-connections", "joined-savepoints", "serialization", "dynamic-types"),
 ]
 
 

@@ -41,7 +41,7 @@ import javax.transaction.xa.Xid;
 /** The commands of the driver protocol, and the objects that they have created. */
 final class Commands {
     private static final List<String> CAPABILITIES = List.of("postgres", "mysql", "sqlite", "cancellation", "threads",
-        "shared-transactions", "serialization");
+        "shared-transactions", "joined-savepoints", "serialization");
     private static final Map<String, Object> DONE = Map.of();
 
     private final Driver driver;
