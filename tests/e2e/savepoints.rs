@@ -2,7 +2,7 @@
 
 use handfast_client::tokio_postgres::Client;
 use handfast_client::worker::HandlerError;
-use handfast_client::{Handfast, Message, SendOptions, WithinScope};
+use handfast_client::{Handfast, Message, MessageId, SendOptions, WithinScope};
 
 use crate::harness::{Server, until};
 use crate::http::request;
@@ -18,10 +18,11 @@ async fn within(server: &Server, db: &mut Client, work: impl AsyncFnOnce(&mut Sc
 }
 
 /// Sends in a savepoint, which `end` then releases or rolls back.
-async fn send(tx: &mut Scope<'_>, body: &str, options: SendOptions, end: &str) -> Result<(), HandlerError> {
+async fn send(tx: &mut Scope<'_>, body: &str, options: SendOptions, end: &str) -> Result<MessageId, HandlerError> {
     tx.db().await?.batch_execute("savepoint line").await?;
-    tx.send_with("orders", Message::text(body), options).await?;
-    Ok(tx.db().await?.batch_execute(end).await?)
+    let id = tx.send_with("orders", Message::text(body), options).await?;
+    tx.db().await?.batch_execute(end).await?;
+    Ok(id)
 }
 
 const KEEP: &str = "release line";
@@ -47,7 +48,7 @@ async fn p251_a_new_leader_reads_the_rows_of_staged_sends_and_then_deletes_them(
     assert_eq!(server.queue("orders")["messages"], 3);
 
     // The rows of an earlier epoch go with those of the next transaction.
-    within(&server, &mut db, async |tx| send(tx, "last", SendOptions::new(), KEEP).await).await;
+    within(&server, &mut db, async |tx| send(tx, "last", SendOptions::new(), KEEP).await.map(drop)).await;
     db.batch_execute("commit").await.unwrap();
     let left = || postgres.psql("select count(*) from handfast.handfast_outcome where outcome = 'committed'").unwrap();
     until("all rows are deleted", || left().trim() == "0");
@@ -58,15 +59,18 @@ async fn p252_an_idempotent_send_that_is_undone_can_be_repeated() {
     let server = Server::start().with_queues(&["orders"]);
     let (_postgres, mut db) = shop(&server).await;
     let steps = [("a", UNDO), ("a", KEEP), ("a", KEEP), ("b", KEEP), ("b", UNDO), ("b", KEEP), ("c", UNDO)];
+    let mut ids = Vec::new();
     within(&server, &mut db, async |tx| {
         for (key, end) in steps {
-            send(tx, key, SendOptions::new().once(key), end).await?;
+            ids.push(send(tx, key, SendOptions::new().once(key), end).await?);
         }
         Ok(())
     })
     .await;
     db.batch_execute("commit").await.unwrap();
     await_orders(&server, &["a", "b"]);
+    let peeked = server.run(&["peek", "orders", "--count", "2", "--output", "json"]).json();
+    assert_eq!([&peeked[0]["id"], &peeked[1]["id"]], [&ids[1].to_string(), &ids[5].to_string()]);
     server.run_all(&["send orders a --once a", "send orders c --once c"]);
     await_orders(&server, &["a", "b", "c"]);
 }

@@ -7,7 +7,7 @@ import pytest
 from driver import Driver, Handle, message
 from proxy import REPORT_OUTCOME, Proxy
 from stored import Database, Queue, eventually
-from work import KINDS, Queues, Unit, on
+from work import KINDS, Connection, Databases, Queues, Unit, on
 
 JOINED = pytest.mark.needs("joined-savepoints")
 IN_BOTH_MODES = pytest.mark.parametrize("mode", [pytest.param("join", marks=JOINED), "within"])
@@ -47,6 +47,21 @@ def check_nested_savepoints(hf: Handle, queue: Queue, database: Database, mode: 
 @on(*KINDS)
 def test_nested_savepoints_after_a_join(hf: Handle, queue: Queue, database: Database) -> None:
     check_nested_savepoints(hf, queue, database, "join")
+
+
+@pytest.mark.needs("databases")
+@on("two-phase")
+def test_a_send_stays_if_another_database_of_the_instance_joins_later(
+    driver: Driver, hf: Handle, queue: Queue, databases: Databases, database: Database
+) -> None:
+    tx, first = hf.begin(), Connection(driver, database)
+    first.join(tx)
+    tx.send(queue, "kept")
+    first.insert(tx, "row")
+    Connection(driver, databases("two-phase", 2)).book(tx, "row")
+    tx.commit()
+    assert database.has(["row"])
+    assert queue.texts() == ["kept"]
 
 
 # Virtuoso has no savepoints.

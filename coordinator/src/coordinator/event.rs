@@ -108,6 +108,10 @@ pub enum Action {
         id: GlobalId,
         reason: RollbackReason,
     },
+    /// The database has committed, but later transactions may conclude first, because send rows are read (P254).
+    DelayLocal {
+        id: GlobalId,
+    },
     /// The local branch must leave out the sends with these rows. Its commit is proposed afterwards (P251).
     UndoLocal {
         id: GlobalId,

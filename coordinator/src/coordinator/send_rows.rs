@@ -80,6 +80,7 @@ impl Coordinator {
             true => Phase::Delegated(DelegatedAwaits::SendRows),
             false => Phase::InDoubt(InDoubtAwaits::SendRows),
         };
+        cx.out.push(Action::DelayLocal { id });
         self.check_send_rows(cx, id);
     }
 

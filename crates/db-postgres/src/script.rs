@@ -67,8 +67,9 @@ pub fn join(Join { resource, id, probes, ends_session, .. }: Join<'_>) -> Script
         send = statements([LEAVE_ROLE, &insert_send_row(resource), RESUME_ROLE]);
     } else {
         check += &format!(", {}", send_locks::BEGIN);
-        send = vec![send_locks::send(id)];
-        close.extend([send_locks::close(id), unguard, prepare(&PreparedName { id, resource: resource.name.clone() })]);
+        send = vec![send_locks::send(id, &resource.name)];
+        let name = PreparedName { id, resource: resource.name.clone() };
+        close.extend([send_locks::close(id, &resource.name), unguard, prepare(&name)]);
     }
     let (begin, open, roll_back) =
         (statements(["BEGIN"]), statements([ISOLATE, &guard, &check]), statements(["ROLLBACK"]));

@@ -311,6 +311,8 @@ mutants! {
     ForgetsSendRows = "forgets-send-rows",
     /// Send rows are deleted before their transaction has ended (P253).
     ClearsSendRowsEarly = "clears-send-rows-early",
+    /// Later sends still pass a transaction whose send rows are being read (P254).
+    PassesWhileRowsAreRead = "passes-while-rows-are-read",
     /// A transaction sends although a replay has marked its message (Q61).
     SendsInReplay = "sends-in-replay",
     /// A message whose replay discards sends shares its transaction with others (Q61).

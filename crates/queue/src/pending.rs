@@ -30,7 +30,8 @@ pub enum PendingCommand {
     /// Names the sender of the entry's next command. With `reports`, that command prepares a branch whose commit this
     /// session reports before it sends again (P213).
     From { sender: Sender, reports: bool },
-    /// The session of this branch has reported, but the outcome is still unknown (P213).
+    /// The branch may have committed at its database, but is not concluded. Its session's sends no longer pass it
+    /// (P213), nor those that an earlier `Pass` has covered (P254).
     Doubt { xid: Xid },
     /// These branches had not committed when the sends with numbers below `below` were logged (P212). Also places the
     /// next sends whose wait has ended.

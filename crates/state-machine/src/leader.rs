@@ -592,6 +592,7 @@ impl Leader {
                 coordinator::Action::HoldLocal { id } => {
                     self.manager.hold_messages(&crate::state::local_branch(id), true)
                 }
+                coordinator::Action::DelayLocal { id } => self.revoke_passes(context, id, out),
                 coordinator::Action::UndoLocal { id, rows } => {
                     let mut actions = Vec::new();
                     self.manager.undo_sends(crate::state::local_branch(id), rows, &mut actions);

@@ -11,6 +11,7 @@ pub fn action(action: &Action) -> String {
         Action::RollbackLocal { id, reason, blame: Some(CountedBlame::Reject { .. }), .. } => {
             format!("roll back local {} and reject its messages: {reason}", id_text(*id))
         }
+        Action::DelayLocal { id } => format!("delay local {}", id_text(*id)),
         Action::UndoLocal { id, rows } => format!("undo local sends of {}: {}", id_text(*id), rows_text(rows)),
         Action::LogLocks { id, .. } => format!("log locks {}", id_text(*id)),
         Action::HoldLocal { id } => format!("hold local {}", id_text(*id)),

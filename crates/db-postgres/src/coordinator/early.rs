@@ -106,8 +106,12 @@ pub async fn uptime(session: &Session) -> Result<Option<Duration>, Failure> {
 
 /// FNV-1a, without the sign bit. A later version must derive the same key for the markers of this one.
 pub fn lock_key(id: GlobalId) -> i64 {
+    key_of(id.to_bytes())
+}
+
+pub(super) fn key_of(bytes: impl IntoIterator<Item = u8>) -> i64 {
     let mix = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
-    (id.to_bytes().into_iter().fold(0xcbf2_9ce4_8422_2325, mix) >> 1).cast_signed()
+    (bytes.into_iter().fold(0xcbf2_9ce4_8422_2325, mix) >> 1).cast_signed()
 }
 
 /// Returns the markers that are open. It reads no table, because `VACUUM FULL` or a migration may wait for the markers,

@@ -80,7 +80,11 @@ impl PostgresTwoPhase {
                 let lease = self.sessions.take().await?;
                 let locks = lease.session.query_typed_one(send_locks::HELD, &[]).await?.try_get::<_, Vec<i64>>(0)?;
                 lease.give_back();
-                Ok(ResourceResponse::Listed(send_locks::found(&rows, &locks.into_iter().collect())))
+                Ok(ResourceResponse::Listed(send_locks::found(
+                    &self.resource.name,
+                    &rows,
+                    &locks.into_iter().collect(),
+                )))
             }
             ResourceRequest::CheckMarkers(check) => {
                 let lease = self.sessions.take().await?;

@@ -101,6 +101,11 @@ impl PendingSends {
         self.of_branch(xid).is_some_and(|(_, it)| matches!(it.phase, PendingPhase::Prepared { reports: true, .. }))
     }
 
+    /// Whether a check has let later sends pass the branch (P212).
+    pub fn is_passed(&self, xid: &Xid) -> bool {
+        self.of_branch(xid).is_some_and(|(_, it)| matches!(it.phase, PendingPhase::Prepared { passed_below: 1.., .. }))
+    }
+
     /// Returns `None` unless the branch is prepared, and has sends below `below` behind it that have not passed it.
     /// Otherwise returns whether one of them is waiting.
     pub fn has_waiting_behind(&self, xid: &Xid, below: u64) -> Option<bool> {

@@ -1,7 +1,7 @@
 //! Leaves out the sends whose rows a rollback to a savepoint has removed (P251). They stay in their branch until its
 //! commit, so the quotas and lanes of a prepared branch do not change.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::Xid;
@@ -49,23 +49,27 @@ impl State {
     }
 
     /// Removes the undone sends of a committing branch, and the rows of the others. Of the sends that have one
-    /// idempotency key and different rows, the first that is not undone stays (P252).
+    /// idempotency key and different rows, the first that is not undone stays, with the ids of the first of all (P252).
     pub(super) fn drop_undone(&mut self, overlay: &mut Overlay<'_>, sends: &mut Vec<OutgoingMessage>) {
         if sends.iter().all(|send| send.send_row().is_none()) {
             return;
         }
         let (mut keys, mut previous, mut is_repeated) = (BTreeSet::new(), None, false);
+        let mut undone_ids = BTreeMap::<_, VecDeque<_>>::new();
         sends.retain_mut(|send| {
             let is_undone = send.send_row() == Some(SendRow::Undone) && !is(Mutant::KeepsUndoneSends);
-            let key = send.more.as_ref().and_then(|more| Some(more.once.as_ref()?.id.clone())).filter(|_| !is_undone);
+            let key = send.more.as_ref().and_then(|more| Some(more.once.as_ref()?.id.clone()));
             let call = Some((key.clone(), send.send_row()));
             if previous != call {
-                (previous, is_repeated) = (call, key.is_some_and(|key| !keys.insert(key)));
+                (previous, is_repeated) = (call, key.clone().is_some_and(|key| !is_undone && !keys.insert(key)));
             }
+            let ids = key.map(|key| undone_ids.entry(key).or_default());
             if is_undone || is_repeated {
+                ids.into_iter().for_each(|ids| ids.push_back(send.id));
                 self.staging.discard(overlay, &send.body);
                 return false;
             }
+            send.id = ids.and_then(VecDeque::pop_front).unwrap_or(send.id);
             send.more = send.more.take().and_then(|more| More { send_row: None, ..*more }.boxed());
             true
         });

@@ -6,7 +6,7 @@ use handfast_store::{Overlay, StoreError};
 use super::keys::Key;
 use super::lanes::PendingSends;
 use super::{State, records};
-use crate::limits::{INLINE_BODY_BYTES_MAX, PLACED_BYTES_MAX};
+use crate::limits::{INLINE_BODY_BYTES_MAX, PLACED_BYTES_MAX, SEND_ROWS_LEVEL};
 use crate::pending::{Lane, Pending, PendingPhase};
 use crate::{Body, Load, Loads, OutgoingMessage, PendingCommand, QueueId, Sender, Work, codec};
 
@@ -33,7 +33,12 @@ impl State {
     ) -> Result<(), StoreError> {
         match command {
             PendingCommand::From { sender, reports } => self.sender.0 = Some((sender, reports)),
-            PendingCommand::Doubt { xid } => self.change_prepared(overlay, &xid, |reports, _| *reports = false),
+            PendingCommand::Doubt { xid } if self.level() < SEND_ROWS_LEVEL => {
+                self.change_prepared(overlay, &xid, |reports, _| *reports = false);
+            }
+            PendingCommand::Doubt { xid } => {
+                self.change_prepared(overlay, &xid, |reports, passed_below| (*reports, *passed_below) = (false, 0));
+            }
             PendingCommand::Pass { xids, below } => {
                 for xid in &xids {
                     self.change_prepared(overlay, xid, |_, passed_below| *passed_below = below.max(*passed_below));

@@ -27,6 +27,8 @@ pub(super) struct PendingSends {
     last_awaitable: u64,
     /// The number of the last entry that only places waiting sends, or 0.
     last_placing: u64,
+    /// The number of the last entry that lets sends pass a branch, or 0.
+    last_pass: u64,
     /// The markers of each round in flight, and the next number of a pending send when the round began.
     rounds: BTreeMap<CallId, (Vec<GlobalId>, u64)>,
 }
@@ -76,6 +78,17 @@ impl Leader {
     pub(super) fn note_report(&mut self, context: StepContext<'_>, id: GlobalId, out: &mut Vec<Action>) {
         if self.coordinator.is_unconcluded(id) && context.state.queue.pending().expects_report(&local_branch(id)) {
             self.propose_pending(context, PendingCommand::Doubt { xid: local_branch(id) }, Some(CHAIN_LINGER), out);
+        }
+    }
+
+    /// A later call of `within` in the same transaction of the database has passed this one while both were open, and
+    /// relies on the order of their conclusions (P254).
+    pub(super) fn revoke_passes(&mut self, context: StepContext<'_>, id: GlobalId, out: &mut Vec<Action>) {
+        let xid = local_branch(id);
+        let is_passed =
+            context.state.queue.pending().is_passed(&xid) || !self.entries.is_applied(self.pending.last_pass);
+        if is_passed && !is(Mutant::PassesWhileRowsAreRead) {
+            self.propose_pending(context, PendingCommand::Doubt { xid }, Some(CHAIN_LINGER), out);
         }
     }
 
@@ -130,6 +143,7 @@ impl Leader {
             xids.push(xid);
         }
         if !xids.is_empty() {
+            self.pending.last_pass = self.entries.open_number();
             self.propose_pending(context, PendingCommand::Pass { xids, below }, linger, out);
         }
     }

@@ -70,7 +70,10 @@ const QUEUES: [&str; 3] = ["orders", "shipments", "dead-letter"];
 
 type Fallible<T = ()> = Result<T, HandlerError>;
 
-fn execute<'a>(db: &'a mut PgConnection, sql: &'a str) -> Pin<Box<dyn Future<Output = sqlx::Result<PgQueryResult>> + Send + 'a>> {
+fn execute<'a>(
+    db: &'a mut PgConnection,
+    sql: &'a str,
+) -> Pin<Box<dyn Future<Output = sqlx::Result<PgQueryResult>> + Send + 'a>> {
     db.execute(AssertSqlSafe(sql))
 }
 
@@ -105,7 +108,8 @@ impl Shop {
                 }
                 TryWithin(steps) => _ = Box::pin(self.take(&[Within(steps)], tx, db)).await,
                 WithinOnPool => {
-                    tx.within("shop", &mut self.pool, |pool, sql| pool.execute(AssertSqlSafe(sql)), async |_| Ok(())).await?
+                    tx.within("shop", &mut self.pool, |pool, sql| pool.execute(AssertSqlSafe(sql)), async |_| Ok(()))
+                        .await?
                 }
                 WithinWithoutSql => {
                     tx.within("shop", db, |_, _| Box::pin(async { std::io::Result::Ok(()) }), async |_| Ok(())).await?

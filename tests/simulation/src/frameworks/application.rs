@@ -1,11 +1,12 @@
 //! An application, whose client keeps the rules of `within` or `join`. It receives an order or makes up its work,
 //! writes two rows, and sends a shipment.
 
+use std::num::NonZeroU32;
 use std::time::Duration;
 
 use handfast_checker::history::Fact;
 use handfast_coordinator::{self as coordinator, EarlyMarker, KnownOutcome, Report, Votes};
-use handfast_protocol::marker::Anchor;
+use handfast_protocol::marker::{Anchor, send_row};
 use handfast_protocol::{ConnectionId, CountedBlame, GlobalId, RequestId};
 use handfast_queue::{ClientId, leader};
 use handfast_state_machine::{Event, Refusal, Request, Response};
@@ -218,8 +219,12 @@ impl World {
         } else if self.applications[at].marker == EarlyMarker::Joined && !self.database.is_open(id) {
             self.applications[at].enter(Step::Ending(id, End::Fail(unknown())));
         } else {
-            let messages = vec![message(names::shipments(), &sent_for(work), Some(id))];
-            self.request(at, Step::Preparing(id), Request::SendCommit { id, votes: Votes::default(), messages });
+            let (mut sent, mut votes) = (message(names::shipments(), &sent_for(work), Some(id)), Votes::default());
+            if self.has_send_rows && id.sequence.is_multiple_of(2) && self.database.is_open(id) {
+                self.database.write_send_rows(at, vec![send_row(id, 1)]);
+                (sent.send_row, votes.send_rows) = (NonZeroU32::new(1), vec![(names::ledger(), 1..2)]);
+            }
+            self.request(at, Step::Preparing(id), Request::SendCommit { id, votes, messages: vec![sent] });
         }
     }
 

@@ -120,7 +120,7 @@ impl Database {
 
     /// Writes the send rows that no savepoint undoes (P250).
     pub fn write_send_rows(&mut self, application: usize, keys: Vec<GlobalId>) {
-        self.open.entry(application).and_modify(|transaction| transaction.sends = keys);
+        self.open.entry(application).and_modify(|transaction| transaction.sends.extend(keys));
     }
 
     pub fn close(&mut self, application: usize, id: GlobalId) {

@@ -73,6 +73,8 @@ struct World {
     database: Database,
     applications: Vec<Application>,
     reports_ahead: bool,
+    /// Every other transaction then writes a send row.
+    has_send_rows: bool,
     attempts: BTreeMap<GlobalId, Attempt>,
     calls: Calls,
     last_connection: u64,
@@ -126,6 +128,7 @@ impl World {
             database: Database::new(kind),
             applications: Vec::new(),
             reports_ahead: [2, 4].contains(&(seed % 5)),
+            has_send_rows: seed % 7 < 3,
             attempts: BTreeMap::new(),
             calls: Calls::default(),
             last_connection: OPERATOR.0,

@@ -53,6 +53,7 @@ fn each_mutant_is_detected() {
         (Mutant::BelievesRollback, "times"),
         (Mutant::ConcludesUnflushed, "was sent without row"),
         (Mutant::ConcludesOutOfOrder, "has overtaken"),
+        (Mutant::PassesWhileRowsAreRead, "has overtaken"),
         (Mutant::OvertakesCommitted, "which had committed"),
         (Mutant::PassesByEarlierCheck, "which had committed"),
         (Mutant::ReturnsWhileOpen, "times"),

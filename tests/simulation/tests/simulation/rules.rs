@@ -265,6 +265,7 @@ const RULES: &[(&str, &str, &[&str])] = &[
         &["tests/e2e/savepoints.rs::p252_an_idempotent_send_that_is_undone_can_be_repeated"],
     ),
     ("P253", "a read finds the marker row alone, and drops every send", &["clears-send-rows-early"]),
+    ("P254", "the second `within` of a database transaction overtakes the first", &["passes-while-rows-are-read"]),
     (
         "S47",
         "whoever is on the network path reads the rows and the password",
