@@ -50,7 +50,7 @@ async fn p251_a_new_leader_reads_the_rows_of_staged_sends_and_then_deletes_them(
     // The rows of an earlier epoch go with those of the next transaction.
     within(&server, &mut db, async |tx| send(tx, "last", SendOptions::new(), KEEP).await.map(drop)).await;
     db.batch_execute("commit").await.unwrap();
-    let left = || postgres.psql("select count(*) from handfast.handfast_outcome where outcome = 'committed'").unwrap();
+    let left = || postgres.psql("select count(*) from handfast_outcome where outcome = 'committed'").unwrap();
     until("all rows are deleted", || left().trim() == "0");
 }
 

@@ -370,7 +370,7 @@ const FIXTURES: &[(&str, &str)] = &[
     ("forget senders", "011b"),
     ("await schema", "012003040107"),
     ("discard staged", "011c08010000000000000000000000000198c5f205"),
-    ("undo sends", "00"),
+    ("undo sends", "01210702677401620108020203"),
     ("set aside", "011201030401"),
     ("send once", "01130161fb581b00"),
     ("create temporary queue", "0115064f726465727302010133030a313037333734313832340137"),
