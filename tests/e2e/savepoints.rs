@@ -1,5 +1,7 @@
 //! A rollback to a savepoint undoes the sends inside it (P250 to P253). The conformance suite has each client's cases.
 
+use std::time::Duration;
+
 use handfast_client::tokio_postgres::Client;
 use handfast_client::worker::HandlerError;
 use handfast_client::{Handfast, Message, MessageId, SendOptions, WithinScope};
@@ -29,9 +31,9 @@ const KEEP: &str = "release line";
 const UNDO: &str = "rollback to line; release line";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn p251_a_new_leader_reads_the_rows_of_staged_sends_and_then_deletes_them() {
+async fn p251_a_new_leader_reads_the_rows_of_staged_sends() {
     let mut server = Server::start().with_queues(&["orders"]);
-    let (postgres, mut db) = shop(&server).await;
+    let (_postgres, mut db) = shop(&server).await;
     let (is_kept, padding) = (|number: &u32| number % 500 == 1, " ".repeat(2_000));
     within(&server, &mut db, async |tx| {
         for number in 0..1_200 {
@@ -46,11 +48,22 @@ async fn p251_a_new_leader_reads_the_rows_of_staged_sends_and_then_deletes_them(
     server.start_again();
     await_orders(&server, &["1", "501", "1001"]);
     assert_eq!(server.queue("orders")["messages"], 3);
+}
 
-    // The rows of an earlier epoch go with those of the next transaction.
-    within(&server, &mut db, async |tx| send(tx, "last", SendOptions::new(), KEEP).await.map(drop)).await;
-    db.batch_execute("commit").await.unwrap();
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "nightly: a row is deleted after two periods of 30 s"]
+async fn nightly_p253_the_rows_of_this_and_an_earlier_epoch_are_deleted() {
+    let mut server = Server::start().with_queues(&["orders"]);
+    let (postgres, mut db) = shop(&server).await;
+    for body in ["first", "second"] {
+        server.restart();
+        within(&server, &mut db, async |tx| send(tx, body, SendOptions::new(), KEEP).await.map(drop)).await;
+        db.batch_execute("commit").await.unwrap();
+    }
+    await_orders(&server, &["first", "second"]);
     let left = || postgres.psql("select count(*) from handfast_outcome where outcome = 'committed'").unwrap();
+    assert_eq!(left().trim(), "4");
+    tokio::time::sleep(Duration::from_secs(45)).await;
     until("all rows are deleted", || left().trim() == "0");
 }
 
