@@ -8,7 +8,6 @@
 //!   transaction may overtake it
 //! - messages that an unfinished purge had locked and that became available again after a restart
 //! - a receive that has passed an expired message and did not commit, if a new epoch may have undone that expiry
-//! - the commit order of sends that may have waited for an earlier one (P210)
 //! - priorities, and the order in which a database commits prepared rows
 //! - the order of delivery from a keyed queue (see A41)
 //! - queues from which an operator has moved messages
@@ -97,32 +96,17 @@ fn read_alone(analysis: &Analysis<'_>, sends: &[&Send<'_>], verdict: &mut Verdic
         let places =
             of_queue.filter_map(|send| Some(((send.message.key.as_str(), send.transaction), analysis.place(send)?)));
         let places: BTreeMap<(&str, Option<&str>), usize> = places.collect();
-        let waits = waits(analysis, sends.iter().copied().filter(|send| send.queue == queue));
         let taken = analysis.delivery(queue).filter_map(|message| {
             let place = places.get(&(message.key.as_str(), message.by.as_deref()))?;
             Some((*place, message.key.as_str()))
         });
         for pair in taken.collect::<Vec<(usize, &str)>>().windows(2) {
             let ((before, earlier), (after, later)) = (pair[0], pair[1]);
-            verdict.check(before <= after || waits.iter().any(|wait| wait.contains(&after)), || {
+            verdict.check(before <= after, || {
                 format!("{earlier} left {queue} before {later}, which was committed there first")
             });
         }
     }
-}
-
-/// The times from the commit of a send to that of an earlier one of its sender, who has not waited for that. The
-/// sends that commit meanwhile may get their places afterwards (P210).
-fn waits<'a>(analysis: &Analysis<'_>, sends: impl Iterator<Item = &'a Send<'a>>) -> Vec<Range<usize>> {
-    let mut latest: BTreeMap<&str, usize> = BTreeMap::new();
-    let wait = |send: &'a Send<'a>| {
-        let (place, latest) = (analysis.place(send)?, latest.entry(send.process).or_default());
-        if analysis.transactions.get(send.transaction?)?.skipped_phase_two {
-            *latest = place.max(*latest);
-        }
-        (place < *latest).then_some(place..*latest)
-    };
-    sends.filter_map(wait).collect()
 }
 
 /// Checks that a sender's messages are handed out in order. When a message is handed out, the sender's previous one must have

@@ -367,7 +367,8 @@ fn expectations(plan: &Plan) -> Expectations {
         // Filled in at the end, because faults may still be added.
         plan: String::new(),
         ordered,
-        read_alone: if onward == 1 && !is_keyed { of(&all[1..2]) } else { Vec::new() },
+        // While send rows are read, a later send commits first, and gets its place only afterwards (P210).
+        read_alone: if onward == 1 && !is_keyed && plan.scenario.savepoints == 0 { of(&all[1..2]) } else { Vec::new() },
         keyed: if is_keyed { of(&all[..2]) } else { Vec::new() },
         moved: if plan.scenario.moves > 0 && onward == 0 { of(&all[1..2]) } else { Vec::new() },
         // A message that moves is in no journal.
