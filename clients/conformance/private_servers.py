@@ -128,6 +128,8 @@ def postgres(database: Database | None = None) -> Iterator[str]:
         initdb = [str(programs / "initdb"), "-U", "handfast", "-A", "trust", "-E", "UTF8", "--no-sync", "-D", data]
         subprocess.run(initdb, cwd=path, check=True, stdout=subprocess.DEVNULL, extra_groups=[], **account())
         settings = {"listen_addresses": "127.0.0.1", "unix_socket_directories": "", "max_prepared_transactions": "64"}
+        # The workers' table runs ten programs with pools at once.
+        settings["max_connections"] = "300"
         flags = [flag for name, value in settings.items() for flag in ("-c", f"{name}={value}")]
         with (database or Database()).serving([str(programs / "postgres"), "-D", data, "-p", str(port), *flags], path):
             yield f"postgres://handfast@127.0.0.1:{port}/postgres"

@@ -121,11 +121,10 @@ fn of_queues(context: StepContext<'_>, request: &leader::Request) -> Result<Opti
         Request::DeleteQueue { name, discard, .. } => {
             on(AuditAction::QueueDelete, name, format!("{}; {}", fate(*discard), messages(name, None)))
         }
-        Request::Purge { name, to_dead_letter, within } => on(
-            AuditAction::QueuePurge,
-            name,
-            format!("{}; {}", fate(!to_dead_letter), messages(name, within.as_deref())),
-        ),
+        Request::Purge { name, to_dead_letter, within } => {
+            let detail = format!("{}; {}", fate(!to_dead_letter), messages(name, within.as_deref()));
+            on(AuditAction::QueuePurge, name, detail)
+        }
         Request::MoveQueue { name, to, count, since, before, received_by, discard_sends, within } => {
             let sends = discard_sends.then(|| "sends are discarded".to_owned());
             let parts = [part("to", Some(to)), part("from", *since), part("before", *before), sends];

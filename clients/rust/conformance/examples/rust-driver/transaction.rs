@@ -193,7 +193,10 @@ impl Work {
                     None => transaction.send_with_commit(queue, message),
                 }
             }
-        } else if messages.len() == 1 {
+            // A row would send them before the commit.
+            return Ok(sent(&ids, false));
+        }
+        if messages.len() == 1 {
             ids.push(at_server!(transaction, command, send_with(queue, messages.remove(0), options)));
         } else if let Some(server) = &command.server {
             ids = transaction.queues(server).await?.send_batch(queue, command.protected_messages()?).await?;
