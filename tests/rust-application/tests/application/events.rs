@@ -100,9 +100,10 @@ impl Shop {
                     Box::pin(self.take(steps, tx, &mut db)).await?;
                     if matches!(step, Commit(_)) { db.commit().await? } else { db.rollback().await? }
                 }
-                // The steps need both transactions at once, so they call the two parts of `within`.
+                // The steps need both transactions at once, so they call the parts of `within` and of its `db`.
                 Within(steps) => {
                     tx.open_within("shop", &mut *db, execute).await?;
+                    tx.write_within_rows(&mut *db, execute).await?;
                     Box::pin(self.take(steps, tx, db)).await?;
                     tx.prepare(&mut *db, execute).await?;
                 }
