@@ -231,6 +231,19 @@ function testSavepoints(db: Framework, title: string): void {
     await assertStored({ rows: ["a", "b", "c", "d"], shipments: ["a", "b", "c", "d"] });
   });
 
+  test("a send that is still running when its nested transaction has rolled back fails nothing", async () => {
+    await hf.createQueue("full", { quota: "4KiB" });
+    await hf.send("full", Buffer.alloc(3000));
+    await handle(async (tx, open) => {
+      const send = () => tx.send("full", Buffer.alloc(3000), { wait: 60_000 });
+      await assert.rejects(open.nest((inner) => Promise.all([inner.insert("bad"), send()])));
+      await open.insert("lamp");
+      setTimeout(() => void hf.purgeQueue("full"), 100);
+    });
+    await assertStored({ rows: ["lamp"] });
+    assert.deepEqual(await hf.peek("full"), []);
+  });
+
   test("a rollback that cannot undo a send fails the transaction", async () => {
     const undo = (tx: Transaction, open: Open) => open.nest((inner) => bookAll(tx, inner, ignore).then(fail));
     const run = (tx: Transaction) =>

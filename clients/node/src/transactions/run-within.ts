@@ -33,6 +33,7 @@ export async function runWithin<T, Handle>(
     work.rows.add(part);
     const result = await part.watch.run(async () => {
       const returned = await part.guard(() => body(tx));
+      await work.rows.undoneSends;
       part.watch.needsCheck ||= (work.isBusy || work.fault !== undefined) && !part.needsClosing;
       // A probe follows this error, and could outlast the call.
       work.checkAwaited();

@@ -2,6 +2,7 @@
 //
 // A send names no row if that would be inside another task's savepoint, or behind an open cursor. If a savepoint of its
 // own then rolls back, the transaction fails.
+import { setImmediate } from "node:timers/promises";
 import { ignore } from "../concurrency.js";
 import { isReading, type Connection } from "../databases/drivers.js";
 import { answerOf, isIterating } from "../databases/facts.js";
@@ -47,6 +48,7 @@ interface Row {
 
 export class SendRows {
   readonly #targets: Target[] = [];
+  readonly #running = new Map<Row, Promise<unknown>>();
   #last = 0;
 
   constructor(private readonly work: Work) {}
@@ -55,6 +57,15 @@ export class SendRows {
   get written(): wire.SendRows[] {
     const used = this.#targets.filter(({ first }) => first <= this.#last);
     return used.map(({ writer, first }) => ({ resource: writer.name, first, last: this.#last }));
+  }
+
+  /**
+   * The end of the running sends that a savepoint has undone, if there are any. They do not count as calls that were
+   * not awaited: `Promise.all` leaves them behind if a statement beside them fails.
+   */
+  get undoneSends(): Promise<unknown> | undefined {
+    const ends = [...this.#running].filter(([row]) => row.isUndone).map(([, end]) => end);
+    return ends.length === 0 ? undefined : Promise.all(ends).then(() => setImmediate());
   }
 
   add(writer: RowWriter): void {
@@ -78,7 +89,10 @@ export class SendRows {
       return send();
     });
     const written = writes.map((write) => write.written);
-    await Promise.allSettled([...written, sending]);
+    const ended = Promise.allSettled([...written, sending]);
+    this.#running.set(row, ended);
+    await ended;
+    this.#running.delete(row);
     await Promise.all(written);
     return sending;
   }

@@ -219,7 +219,10 @@ export class Work {
     if (this.hasEnded) {
       return Promise.reject(new HandfastError(HAS_ENDED));
     }
-    const { isBusy } = this;
+    const { isBusy, rows: { undoneSends } } = this;
+    if (undoneSends) {
+      return undoneSends.then(() => this.commit(hasReturned));
+    }
     const call = this.#end("committed", async (ending) => {
       try {
         if (!hasReturned) {

@@ -115,6 +115,7 @@ export class Group {
     if (tx.refusal) {
       throw tx.refusal;
     }
+    await work.rows.undoneSends;
     // The next call must not start unless the transaction could commit.
     work.checkActive();
     work.checkAwaited();
