@@ -209,7 +209,6 @@ final class DatabaseBranch implements SendRows.Database {
     @Override
     public void writeRow(int row) throws SQLException {
         try {
-            JdbcDriver.checkNotCopying(driver.physical);
             driver.run(script.ofRow(row), 0);
         } catch (SQLException error) {
             noteFailure();

@@ -43,23 +43,6 @@ sealed class JdbcDriver {
         return wrapper.isWrapperFor(type) ? wrapper.unwrap(type) : wrapper;
     }
 
-    /** PostgreSQL's driver makes a statement wait for the end of a COPY without a limit, even on the COPY's thread. */
-    static void checkNotCopying(Connection connection) throws SQLException {
-        Connection physical = unwrap(connection, Connection.class);
-        if (!physical.getClass().getName().startsWith("org.postgresql.")) {
-            return;
-        }
-        try {
-            Object queries = physical.getClass().getMethod("getQueryExecutor").invoke(physical);
-            var copy = queries.getClass().getDeclaredField("lockedFor");
-            if (copy.trySetAccessible() && copy.get(queries) != null) {
-                throw new SQLException("the connection is busy with a COPY; write or read the rows first");
-            }
-        } catch (ReflectiveOperationException error) {
-            Server.LOG.log(System.Logger.Level.DEBUG, "this driver does not show whether a COPY is running", error);
-        }
-    }
-
     /** Returns whether the connection is outside of a transaction. An open one stays as it is. */
     boolean isIdle(Script script) throws SQLException {
         try {

@@ -35,7 +35,7 @@ final class SendRows {
         count++;
         for (Database each : takers) {
             try {
-                each.writeRow(count);
+                CopyWatch.writeRow(each, count);
             } catch (Exception error) {
                 throw failed.apply(each, error);
             }

@@ -64,13 +64,9 @@ final class Within implements SendRows.Database {
     @Override
     public void writeRow(int row) throws SQLException {
         if (!(captured instanceof Statement shared)) {
-            if (captured instanceof Connection connection) {
-                JdbcDriver.checkNotCopying(connection);
-            }
             run(script.ofRow(row));
             return;
         }
-        JdbcDriver.checkNotCopying(shared.getConnection());
         try (Statement own = shared.getConnection().createStatement()) {
             for (String sql : script.ofRow(row)) {
                 own.execute(sql);

@@ -136,18 +136,21 @@ class TransactionTest {
 
     @ParameterizedTest
     @ValueSource(booleans = {false, true})
-    void aSendDuringACopyFailsAtOnce(boolean joins) throws Exception {
+    void aSendDuringACopyFails(boolean joins) throws Exception {
         try (Transaction tx = hf.begin(); Connection db = ledger.connect()) {
             if (joins) {
                 tx.join("ledger", db);
             } else {
                 db.setAutoCommit(false);
-                tx.enlistWithin("ledger", db.createStatement()::execute);
+                // As with a JdbcTemplate, the function does not show its connection.
+                List<Connection> hidden = List.of(db);
+                tx.enlistWithin("ledger", sql -> hidden.getFirst().createStatement().execute(sql));
             }
             var copy = db.unwrap(BaseConnection.class).getCopyAPI().copyIn("copy booking from stdin");
             var error = assertThrows(RolledBackException.class, () -> tx.send(queue, Message.text("never")));
             assertTrue(error.getMessage().contains("read the rows first"), error.getMessage());
             copy.endCopy();
+            assertFalse(Thread.interrupted());
             if (joins) {
                 assertThrows(RolledBackException.class, tx::commit);
             }
