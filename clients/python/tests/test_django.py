@@ -49,6 +49,7 @@ def configured(shop: Database, alias: str = "default", **more: object) -> Iterat
         yield
         assert not connection.in_atomic_block
         assert not {"commit", "rollback", "close", "savepoint_rollback"} & set(vars(connection))
+        assert not connection.execute_wrappers
     finally:
         connection.close()
         if getattr(connection, "pool", None):
@@ -181,6 +182,38 @@ def test_a_savepoint_takes_its_sends_with_it(
     with outer(), atomic() as tx:
         kept = send_in_savepoints(tx, queue)
     assert (shop.bodies(), sent(hf, queue)) == (["order"], kept)
+
+
+def test_a_savepoint_in_raw_sql_takes_its_sends_with_it(
+    hf: handfast.Handfast, queue: str, shop: Database, atomic: Atomic, outer: Block
+) -> None:
+    with outer(), atomic() as tx, db.connection.cursor() as cursor:
+        cursor.execute("savepoint line")
+        tx.send(queue, "the first call")
+        cursor.execute("rollback to line")
+        book("order")
+        tx.send(queue, "1")
+        cursor.execute("SAVEPOINT tool")
+        tx.send(queue, "sold out")
+        cursor.execute("savepoint inside")
+        tx.send(queue, "released")
+        cursor.execute("RELEASE SAVEPOINT inside")
+        cursor.execute("ROLLBACK TO SAVEPOINT Tool")
+        tx.send(queue, "2")
+    assert (shop.bodies(), sent(hf, queue)) == (["order"], ["1", "2"])
+
+
+def test_a_savepoint_in_raw_sql_can_precede_the_transaction(
+    hf: handfast.Handfast, queue: str, shop: Database, atomic: Atomic
+) -> None:
+    with transaction.atomic(), db.connection.cursor() as cursor:
+        for line in ("sold out", "lamp"):
+            cursor.execute("savepoint line")
+            with atomic() as tx:
+                book(line)
+                tx.send(queue, line)
+            cursor.execute("release savepoint line" if line == "lamp" else "rollback to savepoint line")
+    assert (shop.bodies(), sent(hf, queue)) == (["lamp"], ["lamp"])
 
 
 def test_a_refused_send_rolls_back_despite_send_robust(shop: Database, atomic: Atomic) -> None:

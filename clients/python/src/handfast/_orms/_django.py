@@ -10,6 +10,7 @@ dependent. There the sends of the dropped calls are discarded before the commit.
 
 import contextlib
 import functools
+import re
 import sys
 import weakref
 from collections.abc import Callable, Iterator
@@ -26,6 +27,13 @@ from ._orm import PREPARED, MarkedForRollback, Orm, wait_for_rows
 
 if TYPE_CHECKING:
     from .._work import Work
+
+# The names of Django's own savepoints are left out.
+SAVEPOINT_SQL = re.compile(
+    r"""(?:^|;)\s*(SAVEPOINT|RELEASE|ROLLBACK(?=(?:\s+(?:WORK|TRANSACTION))?\s+TO\b))
+    (?:\s+(?:WORK|TRANSACTION|TO|SAVEPOINT)\b)*+\s*+["`]?+(?!s\d+_x\d+\b)([^\s;"`]+)""",
+    re.IGNORECASE | re.VERBOSE,
+)
 
 _joined: weakref.WeakKeyDictionary[Any, Django] = weakref.WeakKeyDictionary()
 
@@ -242,6 +250,8 @@ class Enclosed(Django):
         self._is_committing = False
         # The call at which the early marker row was inserted.
         self._marked_at: _Call | None = None
+        # The open savepoints of raw SQL, each with the calls that precede it.
+        self._raw_savepoints: list[tuple[str, set[_Call]]] = []
         methods = {
             "commit": self._commit,
             "rollback": functools.partial(self._undo, connection.rollback),
@@ -251,6 +261,8 @@ class Enclosed(Django):
         # Another library may have replaced them before.
         self._replaced = {name: vars(connection).get(name) for name in methods}
         vars(connection).update(methods)
+        # Django's `execute_wrapper()` removes the last entry.
+        connection.execute_wrappers.insert(0, self._execute)
         _joined[connection] = self
         work.state.orms.append(self)
         # This entry stands for the block that begins the transaction, whose rows may depend on any call.
@@ -262,6 +274,7 @@ class Enclosed(Django):
 
     def _detach(self) -> None:
         del _joined[self._connection]
+        self._connection.execute_wrappers.remove(self._execute)
         for name, method in self._replaced.items():
             delattr(self._connection, name)
             if method is not None:
@@ -292,9 +305,31 @@ class Enclosed(Django):
         finally:
             self._end_if_nothing_is_left()
 
+    def _execute(self, execute: Callable[..., object], sql: object, *arguments: object) -> object:
+        """Drops the calls that a rollback in raw SQL has undone, as Django does for its own savepoints."""
+        result = execute(sql, *arguments)
+        for verb, name in SAVEPOINT_SQL.findall(sql.lower()) if isinstance(sql, str) else ():
+            savepoints = self._raw_savepoints
+            # An unknown savepoint precedes this transaction.
+            index = max((index for index, each in enumerate(savepoints) if each[0] == name), default=-1)
+            if verb == "savepoint":
+                savepoints.append((name, self._calls.copy()))
+            elif verb == "release":
+                del savepoints[max(index, 0) :]
+            else:
+                del savepoints[index + 1 :]
+                undone = self._calls - savepoints[index][1] if savepoints else self._calls
+                callbacks = self._connection.run_on_commit
+                callbacks[:] = [each for each in callbacks if not (isinstance(each[1], _Call) and each[1] in undone)]
+                self._restore_marker()
+        return result
+
     def _roll_back_to(self, method: Callable[[str], None], sid: str) -> None:
-        """Replaces an early marker row that the rollback has removed. The savepoint proves that no other came first."""
         method(sid)
+        self._restore_marker()
+
+    def _restore_marker(self) -> None:
+        """Replaces an early marker row that a rollback has removed. The savepoint proves that no other came first."""
         is_active = self.work.outcome is None and any(self._calls_left())
         if is_active and self._marked_at and self._marked_at not in self._calls_left():
             self.note_call()
