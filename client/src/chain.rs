@@ -8,7 +8,7 @@ use std::sync::{Arc, Weak};
 
 use futures_util::future::join_all;
 use handfast_protocol::limits::{PREFETCH_BYTES_MAX, PREFETCH_MAX};
-use handfast_protocol::{Blame, GlobalId};
+use handfast_protocol::{Blame, GlobalId, ResourceName};
 pub use prefetch::{Follower, Prefetch};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
@@ -57,7 +57,7 @@ pub struct Chain {
 
 impl Handfast {
     /// Returns a consumer of `queue` that begins up to `prefetch` transactions ahead, from 0 to 64. `options` cannot
-    /// have a key.
+    /// have a key. With a selector, it receives nothing ahead.
     pub fn chain(&self, queue: &str, options: ReceiveOptions, prefetch: usize) -> Result<Chain, RequestError> {
         options.validate(true)?;
         if prefetch > PREFETCH_MAX {
@@ -139,11 +139,24 @@ impl Chain {
 }
 
 /// The database has committed, so an unknown outcome only means that the server could not be asked.
-fn confirmed(outcome: CommitOutcome) -> Result<(), NotCommitted> {
+pub(crate) fn confirmed(outcome: CommitOutcome) -> Result<(), NotCommitted> {
     if let CommitOutcome::Unknown(_) = outcome { Ok(()) } else { outcome.into_result() }
 }
 
-async fn return_all(prefetch: &mut Prefetch) {
+/// The transactions that wait behind a worker's current one, and the database that they are expected to join.
+#[derive(Debug, Clone)]
+pub(crate) struct Followers {
+    pub prefetch: Arc<Mutex<Prefetch>>,
+    pub resource: ResourceName,
+}
+
+impl Followers {
+    pub async fn return_all(&self) {
+        return_all(&mut *self.prefetch.lock().await).await;
+    }
+}
+
+pub(crate) async fn return_all(prefetch: &mut Prefetch) {
     prefetch.take_response(true).await;
     // After an error, the server rolls back by itself.
     join_all(prefetch.split_off(0).map(|transaction| transaction.rollback(Blame::None))).await;

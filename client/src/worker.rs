@@ -17,6 +17,7 @@
 //!
 //! The worker logs each failure with `tracing`.
 
+mod ahead;
 mod attempt;
 mod calls;
 mod consumer;

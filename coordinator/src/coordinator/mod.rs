@@ -12,6 +12,7 @@ mod attachment;
 mod awaits;
 mod begin;
 mod calls;
+mod carried;
 mod chains;
 mod checks;
 mod commit;

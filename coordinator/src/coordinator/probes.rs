@@ -25,11 +25,19 @@ pub(super) struct DelayedGo {
 impl Coordinator {
     /// The probe looks for a lock of the server, which a restart of the database removes. So an unconfirmed session gets
     /// it only after a call has succeeded.
-    pub(super) fn send_go(&mut self, cx: &mut Context<'_>, id: GlobalId, requests: Vec<RequestId>, verifies: bool) {
+    pub(super) fn send_go(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: GlobalId,
+        requests: Vec<RequestId>,
+        verifies: bool,
+        carried: Option<Vec<u8>>,
+    ) {
         let name = self.transactions[&id].last.as_ref().expect("it was delegated");
         if !self.needs_lookup(id, name) || self.lacks_probe(name) || is(Mutant::CommitsUnprobed) {
             let check = self.check_at_go(id);
-            return self.respond_all(cx, requests, &Ok(Response::Go { verifies, probe: None, check }));
+            let carried = carried.map(|content| Box::new((id, self.attachments[name].resource.clone(), content)));
+            return self.respond_all(cx, requests, &Ok(Response::Go { verifies, probe: None, check, carried }));
         }
         let name = name.clone();
         self.delayed_gos.insert(id, DelayedGo { requests, verifies });
@@ -55,7 +63,11 @@ impl Coordinator {
     pub(super) fn send_delayed_go(&mut self, cx: &mut Context<'_>, id: GlobalId, probed: Option<&ResourceName>) {
         let Some(DelayedGo { requests, verifies }) = self.delayed_gos.remove(&id) else { return };
         let probe = probed.map(|name| Box::new((id, self.attachments[name].resource.clone())));
-        self.respond_all(cx, requests, &Ok(Response::Go { verifies, probe, check: self.check_at_go(id) }));
+        self.respond_all(
+            cx,
+            requests,
+            &Ok(Response::Go { verifies, probe, check: self.check_at_go(id), carried: None }),
+        );
     }
 
     /// Every transaction gets the check, because a session's connections may differ, and no lookup would show that.

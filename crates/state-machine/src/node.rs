@@ -307,8 +307,7 @@ impl<S: Store> Node<S> {
     /// Lets a request wait if it would miss a commit (P187), and handles those whose wait has ended.
     fn step_after_commits(&mut self, now: Timestamp, event: Event, out: &mut Vec<Action>) -> Result<(), Fatal> {
         if let Some(leader) = &self.leader {
-            let commits =
-                recent_commits::awaited_by((now, &event), (&self.state.queue, &self.store), leader.coordinator())?;
+            let commits = recent_commits::awaited_by((now, &event), (&self.state.queue, &self.store), leader)?;
             if !commits.is_empty() {
                 self.waiting.push(now, event, self.address, commits);
                 return Ok(());

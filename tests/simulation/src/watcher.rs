@@ -219,6 +219,7 @@ fn of_queue(command: &queue::Command) -> Option<(String, Stage)> {
         | queue::Command::Unstage { .. }
         | queue::Command::DiscardStaged { .. }
         | queue::Command::UndoSends { .. }
+        | queue::Command::AddSends { .. }
         | queue::Command::Release { .. }
         | queue::Command::Return { .. }
         | queue::Command::ReturnDelayed { .. }

@@ -168,6 +168,7 @@ impl Harness {
                 Action::Response { .. }
                 | Action::RollbackLocal { .. }
                 | Action::HoldLocal { .. }
+                | Action::AddLocal { .. }
                 | Action::DelayLocal { .. }
                 | Action::UndoLocal { .. }
                 | Action::LogLocks { .. }

@@ -87,7 +87,9 @@ impl Database {
             ResourceRequest::CheckMarkers(_) | ResourceRequest::ListMarkers { .. } => {
                 unreachable!("this host sets no feature level")
             }
-            ResourceRequest::ReadSendRows { .. } | ResourceRequest::UndoSends { .. } => {
+            ResourceRequest::ReadSendRows { .. }
+            | ResourceRequest::ReadCarried { .. }
+            | ResourceRequest::UndoSends { .. } => {
                 unreachable!("no client writes send rows")
             }
             ResourceRequest::ClearMarkers { from, through } => {

@@ -107,6 +107,7 @@ impl OdbcDriver {
             | ResourceRequest::Rollback { .. }
             | ResourceRequest::Abort { .. }
             | ResourceRequest::UndoSends { .. }
+            | ResourceRequest::ReadCarried { .. }
             | ResourceRequest::Forget { .. } => {
                 return Err(Failure::Unfit("an ODBC resource has no two-phase commit".to_owned()));
             }

@@ -5,6 +5,7 @@
 
 mod address;
 mod branch_status;
+pub(crate) mod carried;
 mod early;
 mod examination;
 mod failure;

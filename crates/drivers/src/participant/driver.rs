@@ -103,6 +103,7 @@ impl Participant {
             ResourceRequest::Fence { .. }
             | ResourceRequest::ReadSendRows { .. }
             | ResourceRequest::UndoSends { .. }
+            | ResourceRequest::ReadCarried { .. }
             | ResourceRequest::FenceAll { .. }
             | ResourceRequest::Inspect { .. }
             | ResourceRequest::Probe { .. }
