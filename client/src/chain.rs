@@ -8,7 +8,7 @@ use std::sync::{Arc, Weak};
 
 use futures_util::future::join_all;
 use handfast_protocol::limits::{PREFETCH_BYTES_MAX, PREFETCH_MAX};
-use handfast_protocol::{Blame, GlobalId, ResourceName};
+use handfast_protocol::{Blame, GlobalId};
 pub use prefetch::{Follower, Prefetch};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
@@ -139,24 +139,38 @@ impl Chain {
 }
 
 /// The database has committed, so an unknown outcome only means that the server could not be asked.
-pub(crate) fn confirmed(outcome: CommitOutcome) -> Result<(), NotCommitted> {
+fn confirmed(outcome: CommitOutcome) -> Result<(), NotCommitted> {
     if let CommitOutcome::Unknown(_) = outcome { Ok(()) } else { outcome.into_result() }
 }
 
-/// The transactions that wait behind a worker's current one, and the database that they are expected to join.
-#[derive(Debug, Clone)]
-pub(crate) struct Followers {
-    pub prefetch: Arc<Mutex<Prefetch>>,
-    pub resource: ResourceName,
+/// The other transactions of a worker's chain.
+#[derive(Debug)]
+pub(crate) struct Links {
+    /// Those that wait behind the current one.
+    pub prefetch: Mutex<Prefetch>,
+    /// The commits that the queues have yet to confirm.
+    pub completing: Mutex<VecDeque<PhaseTwo>>,
 }
 
-impl Followers {
-    pub async fn return_all(&self) {
+impl Links {
+    /// Returns the messages that were received ahead, and waits until the queues have applied all commits.
+    pub async fn end(&self) {
         return_all(&mut *self.prefetch.lock().await).await;
+        self.complete_while(|_| true).await;
+    }
+
+    pub async fn complete_while(&self, is_due: impl Fn(&PhaseTwo) -> bool) {
+        let mut completing = self.completing.lock().await;
+        while let Some(phase_two) = completing.pop_front_if(|first| is_due(first)) {
+            let id = phase_two.id();
+            if let Err(error) = confirmed(phase_two.outcome().await) {
+                tracing::error!("transaction {id} has committed at its database, but: {error}");
+            }
+        }
     }
 }
 
-pub(crate) async fn return_all(prefetch: &mut Prefetch) {
+async fn return_all(prefetch: &mut Prefetch) {
     prefetch.take_response(true).await;
     // After an error, the server rolls back by itself.
     join_all(prefetch.split_off(0).map(|transaction| transaction.rollback(Blame::None))).await;

@@ -1,6 +1,7 @@
 //! A transaction's sends and receives at one queue manager. Shared by [`crate::Transaction`] and
 //! [`crate::QueuesBranch`].
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use handfast_db::{BranchFailure, RollbackCause};
@@ -9,7 +10,7 @@ use handfast_wire::{Malformed, v1};
 use tokio::time::Instant;
 
 use crate::RefusalCode;
-use crate::chain::Followers;
+use crate::chain::Links;
 use crate::error::RequestError;
 use crate::limits::WAITS_END_AHEAD;
 use crate::message::position::QueuePosition;
@@ -57,8 +58,8 @@ pub(crate) enum Company {
     None,
     /// Their calls share the transaction.
     Group,
-    /// Their transactions wait behind it.
-    Chain(Followers),
+    /// Their transactions form a chain with it, and are expected to join this database.
+    Chain(Arc<Links>, ResourceName),
     /// It has done what allows none.
     Excluded,
 }
@@ -217,9 +218,9 @@ impl QueueWork {
             self.fail(cause.clone());
             return Err(cause);
         }
-        let Company::Chain(followers) = std::mem::replace(&mut self.company, Company::Excluded) else { return Ok(()) };
+        let Company::Chain(links, _) = std::mem::replace(&mut self.company, Company::Excluded) else { return Ok(()) };
         self.enter("the return of messages that were received ahead")?;
-        Box::pin(followers.return_all()).await;
+        Box::pin(links.end()).await;
         self.leave();
         self.flush().await?;
         self.buffer = None;
@@ -229,7 +230,7 @@ impl QueueWork {
     /// Precedes a join. A chain has one database (C1).
     pub async fn leave_chain_unless_at(&mut self, name: &ResourceName) -> Result<(), RollbackCause> {
         match &self.company {
-            Company::Chain(followers) if followers.resource != *name => self.exclude_company().await,
+            Company::Chain(_, resource) if resource != name => self.exclude_company().await,
             _ => Ok(()),
         }
     }

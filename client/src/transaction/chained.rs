@@ -1,17 +1,19 @@
 //! A worker's transaction in a chain. If it was received ahead, its sends travel with the commit, and its database can
 //! carry them (P261).
 
+use std::sync::Arc;
+
 use handfast_db::RollbackCause;
 use handfast_protocol::ResourceName;
 
 use super::Transaction;
 use crate::branch::queue_work::Company;
-use crate::chain::Followers;
+use crate::chain::Links;
 use crate::send::SendError;
 
 impl Transaction {
-    pub(crate) fn lead(&mut self, followers: Followers) {
-        self.own.company = Company::Chain(followers);
+    pub(crate) fn lead(&mut self, links: Arc<Links>, resource: ResourceName) {
+        self.own.company = Company::Chain(links, resource);
     }
 
     pub(crate) fn begin_ahead_call(&mut self) {
@@ -40,8 +42,8 @@ impl Transaction {
     /// Updates the database at which the handler's next calls are expected to fit into a chain, if there is one.
     pub(crate) fn note_fit(&self, resource: &mut Option<ResourceName>) {
         match (&self.own.company, &self.joining) {
-            (Company::Chain(_), None) if self.branches.is_empty() => {}
-            (Company::None | Company::Chain(_), Some(last)) => *resource = Some(last.name.clone()),
+            (Company::Chain(..), None) if self.branches.is_empty() => {}
+            (Company::None | Company::Chain(..), Some(last)) => *resource = Some(last.name.clone()),
             _ => *resource = None,
         }
     }

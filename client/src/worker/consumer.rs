@@ -65,7 +65,7 @@ impl Consumer {
     pub async fn run(self) -> Result<(), WorkerError> {
         let mut ahead = Ahead::of(&self.handfast, &self.handler).filter(|_| !self.is_drain);
         let result = self.consume(ahead.as_mut()).await;
-        if let Some(ahead) = &mut ahead {
+        if let Some(ahead) = &ahead {
             ahead.end_chain().await;
         }
         result

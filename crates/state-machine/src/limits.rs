@@ -83,10 +83,6 @@ pub const LINGER: Duration = Duration::from_millis(2);
 /// The same for the conclusion of a transaction that has a successor in its chain, with which it can share an fsync (C9).
 pub const CHAIN_LINGER: Duration = Duration::from_millis(10);
 
-/// For this long after its record was proposed, a delivery can get a `Go` that precedes the log (P261). Clients start a
-/// transaction within 250 ms, and the default election timeout is 1.5 s.
-pub const CARRIED_WITHIN: Duration = Duration::from_millis(500);
-
 /// The most queues that a logged delivery names for its sends.
 pub const CARRIED_QUEUES_MAX: usize = 8;
 

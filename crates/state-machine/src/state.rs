@@ -236,7 +236,9 @@ impl State {
         Ok(match command {
             Command::BeginEpoch { leadership, manager_id, incarnation, level } => {
                 check_level(level)?;
-                self.delegate_logged_deliveries(overlay, now)?;
+                if self.identity.is_some_and(|identity| identity.incarnation == incarnation) {
+                    self.delegate_logged_deliveries(overlay, now)?;
+                }
                 self.queue.begin_leadership(overlay, leadership);
                 let level = self.identity.map_or(level, |identity| identity.level.max(level));
                 let identity = Identity { manager_id, incarnation, epoch: self.epoch() + 1, now, level };

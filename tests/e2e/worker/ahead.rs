@@ -161,7 +161,7 @@ async fn nightly_p253_carried_rows_are_deleted() {
 async fn a_chain_with_a_selector_receives_no_other_message() {
     let (server, hf) = start().await;
     let labelled =
-        |number: u32| Message::text(number.to_string()).label(if number % 4 == 0 { "mine" } else { "other" });
+        |number: u32| Message::text(number.to_string()).label(if number.is_multiple_of(4) { "mine" } else { "other" });
     hf.send_batch("orders", (0..40).map(labelled).collect()).await.unwrap();
     let options = handfast_client::ReceiveOptions::new().selector("JMSType = 'mine'".parse().unwrap());
     let mut chain = hf.chain("orders", options, 8).unwrap();

@@ -6,9 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use handfast_coordinator as coordinator;
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{
-    CARRIED_BYTES_MAX, CARRIED_ROW, ConnectionId, GlobalId, ResourceKind, ResourceName, Timestamp, Xid,
-};
+use handfast_protocol::{CARRIED_BYTES_MAX, CARRIED_ROW, ConnectionId, GlobalId, ResourceKind, ResourceName, Xid};
 use handfast_queue::leader::Resolved;
 use handfast_queue::limits::CARRIED_SENDS_LEVEL;
 use handfast_queue::{self as queue, Body, OutgoingMessage, QueueId, Work};
@@ -20,7 +18,7 @@ use crate::carried_row::CarryingKey;
 use crate::codec::{decode_carried, encode_carried};
 use crate::command::Command;
 use crate::event::Action;
-use crate::limits::{CARRIED_QUEUES_MAX, CARRIED_WITHIN};
+use crate::limits::CARRIED_QUEUES_MAX;
 use crate::logged_locks::{Carrying, LoggedLocks};
 use crate::request::BegunAhead;
 use crate::state::{local_branch, local_id};
@@ -28,6 +26,8 @@ use crate::step_context::StepContext;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Deliveries {
+    /// Set if commits wait for a standby, whose promotion restores no delivery (P262).
+    is_off: bool,
     /// The database and the destinations of a session's recent transactions, by the queue that it receives ahead from.
     plans: BTreeMap<(ConnectionId, QueueId), Option<Plan>>,
     logged: BTreeMap<GlobalId, Logged>,
@@ -44,8 +44,8 @@ struct Plan {
 #[derive(Debug, Clone)]
 struct Logged {
     record: LoggedLocks,
+    /// The number of its entry, or 0 if an earlier epoch has logged it.
     entry: u64,
-    at: Timestamp,
 }
 
 #[derive(Debug, Clone)]
@@ -73,7 +73,16 @@ fn is_lasting(queue: QueueId) -> bool {
     !queue.is_temporary() && queue != QueueId::DEAD_LETTER
 }
 
+fn can_carry(context: StepContext<'_>, resource: &ResourceName) -> bool {
+    context.state.coordinator.resource(resource).is_some_and(|it| it.kind == ResourceKind::PostgresMarker)
+}
+
 impl Deliveries {
+    /// Whether a new epoch has delegated the transaction (P262).
+    pub fn is_restored(&self, id: GlobalId) -> bool {
+        self.logged.get(&id).is_some_and(|logged| logged.entry == 0)
+    }
+
     pub fn disconnected(&mut self, connection: ConnectionId) {
         self.plans.retain(|(other, _), _| *other != connection);
     }
@@ -97,6 +106,10 @@ impl Deliveries {
 }
 
 impl Leader {
+    pub fn carry_no_sends(&mut self) {
+        self.deliveries.is_off = true;
+    }
+
     /// The transactions with work in the queue that have their `Go`, although the state does not have that work (P187).
     pub fn unapplied_in(&self, queue: QueueId) -> impl Iterator<Item = GlobalId> {
         let changes = move |it: &Unapplied| it.source == queue || it.sends.iter().any(|(other, _)| *other == queue);
@@ -113,7 +126,9 @@ impl Leader {
         out: &mut Vec<Action>,
     ) {
         let source = received[0].key.queue;
-        if context.state.level() < CARRIED_SENDS_LEVEL || !is_lasting(source) {
+        let is_off = self.deliveries.is_off || context.state.level() < CARRIED_SENDS_LEVEL;
+        // The end of an exclusive reader's lease returns its messages, and would leave their records.
+        if is_off || !is_lasting(source) || self.manager.has_exclusive_reader(source) {
             return;
         }
         let Some(Plan { resource, queues }) = self.deliveries.plans.entry((connection, source)).or_default().clone()
@@ -124,7 +139,7 @@ impl Leader {
         let mut messages = Vec::from_iter(received.iter().map(|one| one.key));
         messages.sort_unstable();
         let record = LoggedLocks { id, part: 0, resource, messages, carrying: Some(Carrying { key, queues, chain }) };
-        let logged = Logged { record: record.clone(), entry: self.entries.open_number(), at: context.now };
+        let logged = Logged { record: record.clone(), entry: self.entries.open_number() };
         self.deliveries.logged.insert(id, logged);
         self.coordinator.keep_marker(id, true);
         self.append(context, Command::KeepLocks(Box::new(record)), Continuation::Delivery, out);
@@ -140,7 +155,7 @@ impl Leader {
     /// Keeps the key of an earlier epoch's delivery, unless its transaction has no carried row to read.
     pub(super) fn resume_delivery(&mut self, context: StepContext<'_>, record: LoggedLocks, out: &mut Vec<Action>) {
         let id = record.id;
-        self.deliveries.logged.insert(id, Logged { record, entry: 0, at: context.now });
+        self.deliveries.logged.insert(id, Logged { record, entry: 0 });
         let delegated = context.state.coordinator.transaction(id);
         if !delegated.is_some_and(|it| it.is_undecided() && it.send_rows.contains(&CARRIED_ROW)) {
             self.forget_delivery(context, id, out);
@@ -153,8 +168,9 @@ impl Leader {
         let Some(first) = work.receives.first().filter(|_| !self.deliveries.plans.is_empty()) else { return };
         let consumer = self.coordinator.connection_of(*id).map(|connection| (connection, first.queue));
         let Some(plan) = consumer.and_then(|consumer| self.deliveries.plans.get_mut(&consumer)) else { return };
-        plan.take_if(|plan| plan.resource != *resource);
-        if context.state.coordinator.resource(resource).is_none_or(|it| it.kind != ResourceKind::PostgresMarker) {
+        let can_carry = can_carry(context, resource);
+        plan.take_if(|plan| plan.resource != *resource || !can_carry);
+        if !can_carry {
             return;
         }
         let queues = &mut plan.get_or_insert_with(|| Plan { resource: resource.clone(), queues: Vec::new() }).queues;
@@ -173,13 +189,13 @@ impl Leader {
         prepare: &queue::Command,
         delegate: &coordinator::Command,
     ) -> Result<Option<Carried>, StoreError> {
-        let StepContext { state, store, now, .. } = context;
+        let StepContext { state, store, .. } = context;
         let (queue::Command::Prepare { xid, work }, coordinator::Command::Delegate { id, resource, send_rows, .. }) =
             (prepare, delegate)
         else {
             return Ok(None);
         };
-        let Some(Logged { record, entry, at }) = self.deliveries.logged.get(id) else { return Ok(None) };
+        let Some(Logged { record, entry }) = self.deliveries.logged.get(id) else { return Ok(None) };
         let Carrying { key, queues, chain } = record.carrying.as_ref().expect("it is the record of a delivery");
         let (source, is_foreseen) = (record.messages[0].queue, |it| can_be_carried(it) && queues.contains(&it.queue));
         let is_logged = (self.entries.is_applied(*entry) || is(Mutant::CarriesUnlogged))
@@ -187,17 +203,19 @@ impl Leader {
             && record.messages == work.receives
             && work.stage.is_none()
             && work.sends.iter().all(is_foreseen);
-        // No later epoch can have begun yet, whose sends these would pass.
-        let is_recent = (*at..at.after(CARRIED_WITHIN)).contains(&now);
-        if !is_logged || !is_recent || !self.coordinator.may_carry(*id) || self.manager.has_exclusive_reader(source) {
+        let may_carry = self.coordinator.may_carry(*id) && can_carry(context, resource);
+        if !is_logged || !may_carry || self.manager.has_exclusive_reader(source) {
             return Ok(None);
         }
         let lane = |send: &OutgoingMessage| (send.queue, state.queue.key_of_send(send).map(<[u8]>::to_vec));
         let sends = BTreeSet::from_iter(work.sends.iter().map(lane));
         // A later epoch orders only the transactions of one chain.
-        let others = || self.deliveries.unapplied.values().filter(|other| other.chain != *chain);
-        let shares_key = sends.iter().any(|lane| lane.1.is_some() && others().any(|other| other.sends.contains(lane)));
-        if shares_key && !is(Mutant::CarriesBesideKey) || !self.entries.refuse_no_prepare() {
+        let competes = |other: &Unapplied| {
+            let shares_queue = |queue| other.source != source && other.sends.iter().any(|it| it.0 == queue);
+            sends.iter().any(|lane| lane.1.is_some() && other.sends.contains(lane) || shares_queue(lane.0))
+        };
+        let shares_lane = self.deliveries.unapplied.values().any(|other| other.chain != *chain && competes(other));
+        if shares_lane && !is(Mutant::CarriesBesideKey) || !self.entries.refuse_no_prepare() {
             return Ok(None);
         }
         let overlay = Overlay::new(store);

@@ -117,12 +117,18 @@ impl Leader {
         (id, outcome): (GlobalId, Outcome),
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
-        // This comes first, so that no epoch finds logged locks of a concluded transaction.
-        self.forget_locks(context, id, out);
+        // No epoch may find logged locks of a concluded transaction, or a restored one without its key.
+        let is_restored = self.deliveries.is_restored(id);
+        if !is_restored {
+            self.forget_locks(context, id, out);
+        }
         let rolled_back = (outcome == Outcome::RolledBack).then(|| Box::new((id, self.coordinator.blame_of(id))));
         let xid = local_branch(id);
         let continuation = Continuation::Coordinator { proposal, rolled_back };
         self.propose(context, Command::Coordinator(command), continuation, out);
+        if is_restored {
+            self.forget_delivery(context, id, out);
+        }
         if outcome != Outcome::Committed {
             return Ok(());
         }

@@ -5,6 +5,7 @@
 
 mod abandoned;
 mod audit;
+mod carried;
 mod chains;
 mod cluster;
 mod codec;
