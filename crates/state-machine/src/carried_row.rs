@@ -4,9 +4,10 @@
 use std::fmt;
 
 use bytes::Bytes;
+use chacha20poly1305::aead::{Aead, KeyInit};
+use chacha20poly1305::{ChaCha20Poly1305, Nonce};
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::GlobalId;
-use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 
 /// A random key for the transactions that one request begins. No client sees it.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -20,25 +21,23 @@ impl fmt::Debug for CarryingKey {
 
 impl CarryingKey {
     /// A transaction is delegated once, so its sequence number is a nonce.
-    fn cipher(&self, id: GlobalId) -> (LessSafeKey, Nonce) {
-        let key = UnboundKey::new(&CHACHA20_POLY1305, &self.0).expect("the key has 32 bytes");
+    fn cipher(&self, id: GlobalId) -> (ChaCha20Poly1305, Nonce) {
         let mut nonce = [0; 12];
         if !is(Mutant::OpensOthersRow) {
             nonce[4..].copy_from_slice(&id.sequence.to_be_bytes());
         }
-        (LessSafeKey::new(key), Nonce::assume_unique_for_key(nonce))
+        (ChaCha20Poly1305::new(&self.0.into()), nonce.into())
     }
 
-    pub(crate) fn seal(&self, id: GlobalId, mut content: Vec<u8>) -> Vec<u8> {
+    pub(crate) fn seal(&self, id: GlobalId, content: &[u8]) -> Vec<u8> {
         let (cipher, nonce) = self.cipher(id);
-        cipher.seal_in_place_append_tag(nonce, Aad::empty(), &mut content).expect("the content is small");
-        content
+        cipher.encrypt(&nonce, content).expect("the content is small")
     }
 
     /// Returns `None` unless the content was sealed with this key, for this transaction.
-    pub(crate) fn open(&self, id: GlobalId, mut content: Vec<u8>) -> Option<Bytes> {
+    pub(crate) fn open(&self, id: GlobalId, content: &[u8]) -> Option<Bytes> {
         let (cipher, nonce) = self.cipher(id);
-        cipher.open_in_place(nonce, Aad::empty(), &mut content).ok().map(|opened| Bytes::copy_from_slice(opened))
+        cipher.decrypt(&nonce, content).ok().map(Bytes::from)
     }
 }
 
@@ -54,13 +53,13 @@ mod tests {
     fn the_stored_form_stays_and_opens_only_for_its_transaction() {
         let (key, id) = (CarryingKey([1; 32]), GlobalId::from_bytes(&[7; 40]).unwrap());
         let command = Command::AddSends { xid: local_branch(id), client: ClientId(9), work: Work::default() };
-        let sealed = key.seal(id, encode_carried(&(1..3), &command));
+        let sealed = key.seal(id, &encode_carried(&(1..3), &command));
         let stored = "d457d60b488dfbed55ff0a795317e6af906724b21e3ee11be34502f23f9b16705586fcf589b8a9456dc412c8124a3f05c94e\
                       074c328e4eb1678ea73973ef748af78e45b7d5e31dab10";
         assert_eq!(hex::encode(&sealed), stored);
-        assert_eq!(decode_carried(&key.open(id, sealed.clone()).unwrap()), Ok((1..3, command)));
-        assert_eq!(key.open(GlobalId { sequence: 1, ..id }, sealed.clone()), None);
-        assert_eq!(CarryingKey([2; 32]).open(id, sealed), None);
-        assert_eq!(key.open(id, Vec::new()), None);
+        assert_eq!(decode_carried(&key.open(id, &sealed).unwrap()), Ok((1..3, command)));
+        assert_eq!(key.open(GlobalId { sequence: 1, ..id }, &sealed), None);
+        assert_eq!(CarryingKey([2; 32]).open(id, &sealed), None);
+        assert_eq!(key.open(id, &[]), None);
     }
 }

@@ -604,7 +604,7 @@ impl Leader {
                     self.manager.undo_sends(crate::state::local_branch(id), rows, &mut actions);
                     self.carry_manager(context, actions, out)?;
                 }
-                coordinator::Action::AddLocal { id, content } => self.add_carried_sends(context, id, content, out)?,
+                coordinator::Action::AddLocal { id, content } => self.add_carried_sends(context, id, &content, out)?,
                 coordinator::Action::LogLocks { id, resource } => self.start_logging(context, id, resource, out),
                 coordinator::Action::CloseLocal { id, reason } => {
                     self.rollback_local(context, id, reason, None, &[], out)?;

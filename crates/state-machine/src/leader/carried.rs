@@ -227,7 +227,7 @@ impl Leader {
             let Some((sender, _)) = self.sender_of_branch(xid) else { return Ok(None) };
             let work = Work { sends: work.sends.clone(), ..Work::default() };
             let add = queue::Command::AddSends { xid: xid.clone(), client: sender.client, work };
-            content = Some(key.seal(*id, encode_carried(send_rows, &add)));
+            content = Some(key.seal(*id, &encode_carried(send_rows, &add)));
         }
         if content.as_ref().is_some_and(|content| content.len() > CARRIED_BYTES_MAX) {
             return Ok(None);
@@ -241,7 +241,7 @@ impl Leader {
         &mut self,
         context: StepContext<'_>,
         id: GlobalId,
-        content: Vec<u8>,
+        content: &[u8],
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         let StepContext { state, store, now, .. } = context;
