@@ -53,9 +53,15 @@ impl Ahead {
         prefetch.take_response(waits).await;
         let is_fresh = !prefetch.is_stale() && self.connection == self.handfast.connection_number();
         let next = is_fresh.then(|| prefetch.start_next()).flatten();
+        let holds_none = prefetch.is_empty();
         drop(prefetch);
         let Some((mut tx, messages)) = next else {
-            self.end_chain().await;
+            // The end of a chain resets its depth.
+            if holds_none {
+                self.links.complete_while(|_| true).await;
+            } else {
+                self.end_chain().await;
+            }
             return None;
         };
         tx.begin_ahead_call();
