@@ -57,7 +57,7 @@ pub struct Chain {
 
 impl Handfast {
     /// Returns a consumer of `queue` that begins up to `prefetch` transactions ahead, from 0 to 64. `options` cannot
-    /// have a key. With a selector, it receives nothing ahead.
+    /// have a key.
     pub fn chain(&self, queue: &str, options: ReceiveOptions, prefetch: usize) -> Result<Chain, RequestError> {
         options.validate(true)?;
         if prefetch > PREFETCH_MAX {
@@ -141,33 +141,6 @@ impl Chain {
 /// The database has committed, so an unknown outcome only means that the server could not be asked.
 fn confirmed(outcome: CommitOutcome) -> Result<(), NotCommitted> {
     if let CommitOutcome::Unknown(_) = outcome { Ok(()) } else { outcome.into_result() }
-}
-
-/// The other transactions of a worker's chain.
-#[derive(Debug)]
-pub(crate) struct Links {
-    /// Those that wait behind the current one.
-    pub prefetch: Mutex<Prefetch>,
-    /// The commits that the queues have yet to confirm.
-    pub completing: Mutex<VecDeque<PhaseTwo>>,
-}
-
-impl Links {
-    /// Returns the messages that were received ahead, and waits until the queues have applied all commits.
-    pub async fn end(&self) {
-        return_all(&mut *self.prefetch.lock().await).await;
-        self.complete_while(|_| true).await;
-    }
-
-    pub async fn complete_while(&self, is_due: impl Fn(&PhaseTwo) -> bool) {
-        let mut completing = self.completing.lock().await;
-        while let Some(phase_two) = completing.pop_front_if(|first| is_due(first)) {
-            let id = phase_two.id();
-            if let Err(error) = confirmed(phase_two.outcome().await) {
-                tracing::error!("transaction {id} has committed at its database, but: {error}");
-            }
-        }
-    }
 }
 
 async fn return_all(prefetch: &mut Prefetch) {

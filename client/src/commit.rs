@@ -106,8 +106,6 @@ pub(crate) struct Ending {
     pub hides_errors: bool,
     /// The request to commit, if it has gone out already.
     pub request: Option<CommitRequest>,
-    /// With one database, that request overlaps its closing statements. It is wasted if they fail.
-    pub requests_first: bool,
     /// The last resource may have committed together with its statements.
     pub may_have_committed: bool,
     /// What the last resource has done with the transaction in a pipeline.
@@ -145,16 +143,10 @@ impl Ending {
             None => {}
         }
         self.reach_undecided(CrashPoint::ClientWorked);
-        let mut sends = match last_sends(&self.session, self.id, std::mem::take(&mut self.sends)).await {
+        let sends = match last_sends(&self.session, self.id, std::mem::take(&mut self.sends)).await {
             Ok(sends) => sends,
             Err(error) => return self.fail(BranchFailure::blameless(error.into())).await,
         };
-        if self.requests_first && self.request.is_none() && self.joining.is_some() && self.role == Role::Alone {
-            match self.start_request(Vec::new(), std::mem::take(&mut sends)).await {
-                Ok(request) => self.request = Some(request),
-                Err(error) => return self.fail(BranchFailure::blameless(SendError::from(error).into())).await,
-            }
-        }
         let (prepared, last) = match self.make_ready().await {
             Ok(ready) => ready,
             Err(failure) => {
@@ -186,15 +178,6 @@ impl Ending {
         }
     }
 
-    async fn start_request(
-        &mut self,
-        prepared: Vec<String>,
-        messages: Vec<v1::NewMessage>,
-    ) -> Result<CommitRequest, RequestError> {
-        let (joining, send_rows) = (self.joining.as_deref(), std::mem::take(&mut self.send_rows));
-        CommitRequest::start(&self.session, self.id, (prepared, send_rows), messages, joining).await
-    }
-
     async fn ask_to_commit(
         mut self,
         prepared: Vec<String>,
@@ -205,7 +188,10 @@ impl Ending {
         let asking = async {
             let request = match self.request.take() {
                 Some(request) => request,
-                None => self.start_request(prepared, messages).await?,
+                None => {
+                    let (joining, send_rows) = (self.joining.as_deref(), std::mem::take(&mut self.send_rows));
+                    CommitRequest::start(&self.session, self.id, (prepared, send_rows), messages, joining).await?
+                }
             };
             is_sending = request.is_sending;
             request.answer().await

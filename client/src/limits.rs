@@ -194,9 +194,6 @@ pub const PREFETCH_COVERS: Duration = Duration::from_millis(50);
 /// A transaction that was received ahead is not started after this time, well before the server would recall it.
 pub const PREFETCH_STALE_AFTER: Duration = Duration::from_millis(250);
 
-/// A worker receives ahead only with at least this timeout, of which that wait then takes no more than a twentieth.
-pub(crate) const TIMEOUT_AHEAD_MIN: Duration = Duration::from_secs(5);
-
 /// While receives ahead find no message, only every so many transactions try one.
 pub const PREFETCH_PAUSE_MAX: usize = 64;
 

@@ -3,7 +3,6 @@
 mod abandon;
 mod ahead;
 pub(crate) mod causes;
-pub(crate) mod chained;
 pub(crate) mod delegated;
 mod group;
 pub(crate) mod home;
@@ -95,8 +94,6 @@ pub struct Transaction {
     reserved_ids: Vec<MessageId>,
     /// Whether a call of its group has returned.
     has_earlier_call: bool,
-    /// Whether a worker has received its message ahead.
-    is_ahead: bool,
     /// Set if a worker runs this transaction.
     pub(crate) signals: Option<Arc<Signals>>,
     /// Commit or rollback has taken over.
@@ -110,7 +107,7 @@ impl Transaction {
         timeout: Duration,
     ) -> Result<Transaction, RequestError> {
         let deadline = deadline_in(timeout);
-        let ask = Ask::Begin(v1::Begin { timeout_ms: millis(timeout), ..v1::Begin::default() });
+        let ask = Ask::Begin(v1::Begin { timeout_ms: millis(timeout), after: String::new(), hold: false });
         let begun = expect_response!(session, session.send_request(ask).await?, Begun, "begin")?;
         let mut transaction = Transaction::begun(session, pool, &begun.gtrid, deadline)?;
         transaction.server_deadline = Some(Timestamp(begun.deadline_ms));
@@ -125,7 +122,7 @@ impl Transaction {
         wait: Duration,
     ) -> Result<Option<(Transaction, Received)>, RequestError> {
         let timeout = TRANSACTION_TIMEOUT_DEFAULT;
-        let begin = Some(v1::Begin { timeout_ms: millis(timeout), ..v1::Begin::default() });
+        let begin = Some(v1::Begin { timeout_ms: millis(timeout), after: String::new(), hold: false });
         let ask = v1::Receive {
             transaction: None,
             queue: queue.to_owned(),
@@ -151,24 +148,13 @@ impl Transaction {
     ) -> Result<Result<(Transaction, Unread), v1::NoMessage>, RequestError> {
         options.validate(true)?;
         let timeout = options.timeout.unwrap_or(TRANSACTION_TIMEOUT_DEFAULT);
-        let batch = match options.request(&session, None, queue).await? {
+        let v1::ReceivedMany { messages, begun, reserved_ids } = match options.request(&session, None, queue).await? {
             Ok(batch) => batch,
             Err(none) => return Ok(Err(none)),
         };
-        let (mut transaction, unread) = Transaction::begun_with(session, pool, batch, deadline_in(timeout))?;
-        transaction.own.received = unread.first_id();
-        Ok(Ok((transaction, unread)))
-    }
-
-    pub(crate) fn begun_with(
-        session: Session,
-        pool: Arc<Pool>,
-        v1::ReceivedMany { messages, begun, reserved_ids }: v1::ReceivedMany,
-        deadline: Instant,
-    ) -> Result<(Transaction, Unread), RequestError> {
         let begun = begun.ok_or_else(|| session.unreadable(Malformed::Missing("begun")))?;
         // From here on a drop rolls the transaction back.
-        let mut transaction = Transaction::begun(session, pool, &begun.gtrid, deadline)?;
+        let mut transaction = Transaction::begun(session, pool, &begun.gtrid, deadline_in(timeout))?;
         transaction.is_held = begun.held;
         if let Some(range) = reserved_ids {
             let ids = v1::Sent { ids: vec![range], repeated_send: false };
@@ -176,7 +162,8 @@ impl Transaction {
             transaction.reserved_ids = ids.map_err(|malformed| transaction.own.session.unreadable(malformed))?;
         }
         let unread = Unread::new(transaction.own.session.clone(), messages);
-        Ok((transaction, unread))
+        transaction.own.received = unread.first_id();
+        Ok(Ok((transaction, unread)))
     }
 
     pub(crate) fn begun(
@@ -214,7 +201,6 @@ impl Transaction {
             is_held: false,
             reserved_ids: Vec::new(),
             has_earlier_call: false,
-            is_ahead: false,
             signals: None,
             is_ended,
         })
@@ -546,7 +532,6 @@ impl Transaction {
             counts_refusals: self.counts_refusals && self.counts_attempts,
             hides_errors: self.hides_errors,
             request: self.commit_request.take(),
-            requests_first: self.is_ahead,
             may_have_committed: self.may_have_committed,
             decision: self.decision.take(),
             within: self.within.take(),

@@ -17,7 +17,6 @@
 //!
 //! The worker logs each failure with `tracing`.
 
-mod ahead;
 mod attempt;
 mod calls;
 mod consumer;

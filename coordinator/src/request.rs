@@ -227,15 +227,13 @@ pub enum Response {
         dependent: u32,
         remaining: Duration,
     },
-    /// The delegation is durable, or a later epoch can restore it (P261): insert the marker row and commit.
+    /// The delegation is durable: insert the marker row and commit.
     Go {
         /// The coordinator queries the database whatever the client reports (P124).
         verifies: bool,
         /// If set, the client first runs this transaction's probe for a copy of this database (P161).
         probe: Option<Box<(GlobalId, Resource)>>,
         check: Option<Box<DefaultDatabaseCheck>>,
-        /// If set, the client inserts this transaction's carried row at this database before it commits.
-        carried: Option<Box<(GlobalId, Resource, Vec<u8>)>>,
     },
     /// The resource is enlisted: run the opening SQL.
     Opening(Box<Within>),

@@ -101,9 +101,6 @@ pub enum ResourceRequest {
     /// Makes a queue manager leave the sends with these rows out of a prepared branch. The response is
     /// [`ResourceResponse::Done`].
     UndoSends { xid: Xid, rows: BTreeSet<u32> },
-    /// Reads the carried row of a transaction that has committed (P263). The response is
-    /// [`ResourceResponse::Carried`].
-    ReadCarried { id: GlobalId },
 }
 
 /// The send rows that a transaction has written at one database (P250).
@@ -120,12 +117,6 @@ impl SendRows {
         all.iter().flat_map(rows).collect()
     }
 }
-
-/// The number of the send row that carries a transaction's sends (P261). Clients number theirs from 1.
-pub const CARRIED_ROW: u32 = 0;
-
-/// The limit of that row's content. A larger one costs the database more than the fsync that it saves.
-pub const CARRIED_BYTES_MAX: usize = 16 << 10;
 
 /// The limit of [`ResourceRequest::CommitMany`], which then has about 100 kB.
 pub const COMMITS_AT_ONCE_MAX: usize = 1_000;
@@ -193,8 +184,6 @@ pub enum ResourceResponse {
     Listed(Vec<GlobalId>),
     /// The results of the request's first branches, at least one. The others were not committed.
     Committed(Vec<CommitResult>),
-    /// The content of a carried row, which is empty if there is none. `None` if the marker row is missing.
-    Carried(Option<Vec<u8>>),
 }
 
 /// A request that produced no response. The request may or may not have taken effect, and is retried.

@@ -59,8 +59,8 @@ pub use audit::{AuditAction, AuditFilter, AuditPage, AuditRecord};
 pub use blame::{AbortCause, Blame, CountedBlame};
 pub use byte_count::{ByteCountError, exact_byte_count, parse_byte_count, show_byte_count};
 pub use call::{
-    BranchCommit, CARRIED_BYTES_MAX, CARRIED_ROW, COMMITS_AT_ONCE_MAX, CallFailed, CommitResult, Identity,
-    LISTED_MARKERS_MAX, MarkerState, ResourceRequest, ResourceResponse, SendRows, UNDONE_AT_ONCE_MAX,
+    BranchCommit, COMMITS_AT_ONCE_MAX, CallFailed, CommitResult, Identity, LISTED_MARKERS_MAX, MarkerState,
+    ResourceRequest, ResourceResponse, SendRows, UNDONE_AT_ONCE_MAX,
 };
 pub use caller::{Caller, ConnectionId, RequestId, UserId, UserName, UserNameError};
 pub use condition::condition_mistake;

@@ -144,7 +144,7 @@ async fn p104_an_operator_forces_a_branch_by_command_line_http_and_console() {
 async fn a_session_stops_its_own_waiting_receive() {
     let (server, _handfast) = with_orders(&[]).await;
     let (mut session, mut other) = (Session::open(server.url()).await, Session::open(server.url()).await);
-    let begin = Some(v1::Begin { timeout_ms: 0, ..v1::Begin::default() });
+    let begin = Some(v1::Begin { timeout_ms: 0, after: String::new(), hold: false });
     let receive = v1::Receive { queue: "orders".into(), wait_ms: 600_000, begin, ..Default::default() };
     session.send(Ask::Receive(receive)).await;
     let stop = Ask::StopWaiting(v1::StopWaiting { request: session.last_id() });

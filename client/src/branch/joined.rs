@@ -72,13 +72,11 @@ pub(crate) struct JoinedBranch {
     runtime: Handle,
     pub scripted: Scripted,
     pub isolation: Option<Isolation>,
-    /// The statements of `Go`, which share the round trip of the commit.
-    probes: Vec<String>,
 }
 
 impl JoinedBranch {
     pub fn new(open: impl OpenTransaction, scripted: Scripted, runtime: Handle) -> JoinedBranch {
-        JoinedBranch { open: Mutex::new(Some(Box::new(open))), runtime, scripted, isolation: None, probes: Vec::new() }
+        JoinedBranch { open: Mutex::new(Some(Box::new(open))), runtime, scripted, isolation: None }
     }
 
     fn slot(&mut self) -> &mut Option<Box<dyn OpenTransaction>> {
@@ -191,15 +189,13 @@ impl LastResource for JoinedBranch {
     }
 
     async fn probe(&mut self, sql: &str) -> Result<(), String> {
-        self.probes.push(sql.to_owned());
-        Ok(())
+        self.run(Step::Commit, &[sql.to_owned()], false).await
     }
 
     /// The server judges whether an error proves a rollback (P241).
     async fn commit(mut self: Box<Self>) -> Decision {
-        let mut statements = std::mem::take(&mut self.probes);
-        statements.extend_from_slice(&self.scripted.script.commit);
-        if let Err(error) = self.run(Step::Commit, &statements, true).await {
+        let script = Arc::clone(&self.scripted.script);
+        if let Err(error) = self.run(Step::Commit, &script.commit, true).await {
             JoinedBranch::roll_back(*self).await;
             return Decision::Uncertain { error: Some(error) };
         }

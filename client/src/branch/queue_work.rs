@@ -1,16 +1,14 @@
 //! A transaction's sends and receives at one queue manager. Shared by [`crate::Transaction`] and
 //! [`crate::QueuesBranch`].
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use handfast_db::{BranchFailure, RollbackCause};
-use handfast_protocol::{MessageId, QueueName, ResourceName};
+use handfast_protocol::{MessageId, QueueName};
 use handfast_wire::{Malformed, v1};
 use tokio::time::Instant;
 
 use crate::RefusalCode;
-use crate::chain::Links;
 use crate::error::RequestError;
 use crate::limits::WAITS_END_AHEAD;
 use crate::message::position::QueuePosition;
@@ -43,32 +41,18 @@ pub(crate) struct QueueWork {
     pub has_met_missing: bool,
     /// The error of the first send or move that has failed. It fails the commit, and leaves the blame of a rollback alone (P246).
     pub refused_send: Option<Box<SendError>>,
-    /// Set while the calls of a worker's group run, and the call for a message that was received ahead. After a refused
-    /// send, the worker repeats each call without it.
-    pub buffer: Option<Box<SendBuffer>>,
-    pub company: Company,
+    /// Set while the calls of a worker's group run.
+    pub group: Option<Box<SendBuffer>>,
     /// The number of the send row that stands for the next sends, or 0 (P250).
     pub send_row: u32,
     pub row_use: RowUse,
-}
-
-/// The other messages that a worker's transaction affects.
-#[derive(Debug)]
-pub(crate) enum Company {
-    None,
-    /// Their calls share the transaction.
-    Group,
-    /// Their transactions form a chain with it, and are expected to join this database.
-    Chain(Arc<Links>, ResourceName),
-    /// It has done what allows none.
-    Excluded,
 }
 
 /// Where the messages are that have the current send row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RowUse {
     None,
-    /// Only in the buffer.
+    /// Only in the buffer of a group.
     Buffered,
     Sent,
 }
@@ -86,8 +70,7 @@ impl QueueWork {
             has_met_outage: false,
             has_met_missing: false,
             refused_send: None,
-            buffer: None,
-            company: Company::None,
+            group: None,
             send_row: 0,
             row_use: RowUse::None,
         }
@@ -115,7 +98,7 @@ impl QueueWork {
     }
 
     pub async fn receive_within(&mut self, queue: &str, wait: Duration) -> Result<Option<Received>, ReceiveError> {
-        self.enter_receive().await?;
+        self.enter_receive()?;
         let (transaction, wait) = (self.transaction.clone(), wait.min(self.time_left()));
         let result = receive::receive(&self.session, transaction, queue, wait).await;
         let received = self.leave_receive(result)?;
@@ -125,14 +108,14 @@ impl QueueWork {
 
     pub async fn receive_with(&mut self, queue: &str, options: ReceiveOptions) -> Result<Vec<Received>, ReceiveError> {
         options.validate(false)?;
-        self.enter_receive().await?;
+        self.enter_receive()?;
         let result = async { self.request_unread(queue, options).await?.read().await }.await;
         Ok(self.leave_receive(result)?)
     }
 
     pub async fn receive_unread(&mut self, queue: &str, options: ReceiveOptions) -> Result<Unread, ReceiveError> {
         options.validate(false)?;
-        self.enter_receive().await?;
+        self.enter_receive()?;
         let result = self.request_unread(queue, options).await;
         Ok(self.leave_receive(result)?)
     }
@@ -146,8 +129,8 @@ impl QueueWork {
         Ok(unread)
     }
 
-    async fn enter_receive(&mut self) -> Result<(), ReceiveError> {
-        self.exclude_company().await.and_then(|()| self.enter("a receive")).map_err(ReceiveError::RollbackOnly)
+    fn enter_receive(&mut self) -> Result<(), ReceiveError> {
+        self.refuse_in_group().and_then(|()| self.enter("a receive")).map_err(ReceiveError::RollbackOnly)
     }
 
     fn leave_receive<T>(&mut self, result: Result<T, RequestError>) -> Result<T, RequestError> {
@@ -160,7 +143,7 @@ impl QueueWork {
     }
 
     pub async fn receive_at(&mut self, queue: &str, place: QueuePosition) -> Result<Received, ReceiveError> {
-        self.enter_receive().await?;
+        self.enter_receive()?;
         let result = receive::receive_at(&self.session, self.transaction.clone(), queue, place).await;
         self.leave();
         let received = result.inspect_err(|error| self.refused(error))?;
@@ -179,7 +162,7 @@ impl QueueWork {
     pub async fn try_send_all(&mut self, mut messages: Result<Outgoing, SendError>) -> Result<Sent, SendError> {
         messages.iter_mut().for_each(|messages| messages.set_send_row(self.send_row));
         if self.failure().is_none()
-            && let (Some(buffer), Ok(messages)) = (&mut self.buffer, &mut messages)
+            && let (Some(buffer), Ok(messages)) = (&mut self.group, &mut messages)
             && let Some(sent) = messages.move_to(buffer)
         {
             self.row_use = if self.row_use == RowUse::None { RowUse::Buffered } else { self.row_use };
@@ -188,17 +171,17 @@ impl QueueWork {
         self.row_use = RowUse::Sent;
         self.flush().await?;
         let result = self.request_send(messages).await;
-        // The cause may be the buffered sends, or a wait for room that was left out, so the handler must not act on it.
-        if let (Some(_), Err(error)) = (&self.buffer, &result) {
+        // The cause may be the group's other sends, so the handler must not act on it.
+        if let (Some(_), Err(error)) = (&self.group, &result) {
             self.fail(error.clone().into());
         }
         result
     }
 
-    /// Sends what is buffered, so that the next message cannot pass it. Its senders have their ids already, so
+    /// Sends what a group has buffered, so that the next message cannot pass it. Its senders have their ids already, so
     /// a refusal fails the transaction.
     async fn flush(&mut self) -> Result<(), SendError> {
-        let buffered = self.buffer.as_mut().map(|buffer| buffer.take()).unwrap_or_default();
+        let buffered = self.group.as_mut().map(|buffer| buffer.take()).unwrap_or_default();
         self.row_use = if self.row_use == RowUse::Buffered { RowUse::Sent } else { self.row_use };
         if !buffered.is_empty()
             && let Err(error) = Box::pin(self.request_send(Ok(Outgoing::of_checked(buffered)))).await
@@ -210,29 +193,15 @@ impl QueueWork {
         Ok(())
     }
 
-    /// Precedes a call that receives, adds a party or ends the work. It returns the messages of a chain, and fails a
-    /// group even if the handler ignores the error.
-    pub async fn exclude_company(&mut self) -> Result<(), RollbackCause> {
-        if let Company::Group = self.company {
-            let cause = RollbackCause::OtherRole { text: "a call of the handler needs a transaction of its own" };
-            self.fail(cause.clone());
-            return Err(cause);
+    /// Precedes a call that receives, adds a party or ends the work. It fails a group even if the handler ignores the
+    /// error.
+    pub fn refuse_in_group(&mut self) -> Result<(), RollbackCause> {
+        if self.group.is_none() {
+            return Ok(());
         }
-        let Company::Chain(links, _) = std::mem::replace(&mut self.company, Company::Excluded) else { return Ok(()) };
-        self.enter("the return of messages that were received ahead")?;
-        Box::pin(links.end()).await;
-        self.leave();
-        self.flush().await?;
-        self.buffer = None;
-        Ok(())
-    }
-
-    /// Precedes a join. A chain has one database (C1).
-    pub async fn leave_chain_unless_at(&mut self, name: &ResourceName) -> Result<(), RollbackCause> {
-        match &self.company {
-            Company::Chain(_, resource) if resource != name => self.exclude_company().await,
-            _ => Ok(()),
-        }
+        let cause = RollbackCause::OtherRole { text: "a call of the handler needs a transaction of its own" };
+        self.fail(cause.clone());
+        Err(cause)
     }
 
     async fn request_send(&mut self, messages: Result<Outgoing, SendError>) -> Result<Sent, SendError> {
@@ -386,7 +355,7 @@ impl SendOptions {
         self.refuse_express(&Malformed::ExpressInTransaction)?;
         let messages = self.copies(queue, messages)?;
         // A group could wait for capacity that its own sends hold. It fails instead, and its calls wait alone.
-        if let (WhenFull::Wait(wait), None) = (self.when_full, &work.buffer) {
+        if let (WhenFull::Wait(wait), None) = (self.when_full, &work.group) {
             match wait_for_room(&work.session, &messages, wait.min(work.patience())).await {
                 // A repetition needs no capacity.
                 Err(error) if error.code() == Some(RefusalCode::QueueFull) && !self.once.is_empty() => {}

@@ -1,5 +1,5 @@
-//! The transactions that have received ahead and wait for their turn (C4, C8). [`Chain`](super::Chain), workers and
-//! triggers share it.
+//! The transactions that have received ahead and wait for their turn (C4, C8). [`Chain`](super::Chain) and triggers
+//! share it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -16,6 +16,7 @@ use crate::limits::{PREFETCH_STALE_AFTER, TRANSACTION_TIMEOUT_DEFAULT};
 use crate::message::Received;
 use crate::receive::millis;
 use crate::receive::options::ReceiveOptions;
+use crate::receive::unread::Unread;
 use crate::session::{Ask, Pending, expect_response};
 use crate::transaction::Transaction;
 
@@ -79,7 +80,7 @@ impl Prefetch {
 
     /// Asks for more transactions if that is due, without waiting for them. Returns whether it has asked.
     pub async fn ask(&mut self, head: GlobalId, options: &ReceiveOptions) -> bool {
-        if !self.wants_more() || options.selector.is_some() {
+        if !self.wants_more() {
             return false;
         }
         let session = &self.handfast.session;
@@ -91,11 +92,10 @@ impl Prefetch {
         let after = self.followers.back().map_or(head, |last| last.transaction.id()).to_string();
         let request = v1::ReceiveMany {
             queue: self.queue.clone(),
-            begin: Some(v1::Begin { timeout_ms: millis(timeout), after, hold: options.hold, carries: options.carries }),
+            begin: Some(v1::Begin { timeout_ms: millis(timeout), after, hold: false }),
             max: options.max as u32,
             transactions: self.depth.wanted(self.followers.len()) as u32,
             bytes_max: self.room() as u32,
-            ids_per_message: options.ids_per_message,
             ..v1::ReceiveMany::default()
         };
         let now = Instant::now();
@@ -131,8 +131,10 @@ impl Prefetch {
         let Handfast { session, pool } = &self.handfast;
         let mut new = Vec::with_capacity(response.transactions.len());
         // If this ends early, the drop of the first transaction makes the server roll back the rest.
-        for batch in response.transactions {
-            let (transaction, unread) = Transaction::begun_with(session.clone(), Arc::clone(pool), batch, deadline)?;
+        for v1::ReceivedMany { messages, begun, .. } in response.transactions {
+            let gtrid = begun.unwrap_or_default().gtrid;
+            let transaction = Transaction::begun(session.clone(), Arc::clone(pool), &gtrid, deadline)?;
+            let unread = Unread::new(session.clone(), messages);
             let bytes = unread.inline_bytes().saturating_add(unread.unread_bytes());
             new.push(Follower { transaction, messages: unread.read().await?, asked_at, bytes });
         }

@@ -54,12 +54,12 @@ pub struct LastSends {
     keys: Vec<Option<String>>,
     /// The first name or send that was refused. The commit reports it.
     refused: Option<Box<SendError>>,
-    /// The sends of a buffer. The transaction then has no others.
+    /// The sends of a group, which has no others.
     buffered: Vec<v1::NewMessage>,
 }
 
 impl LastSends {
-    pub fn of_buffer(buffered: Vec<v1::NewMessage>) -> LastSends {
+    pub fn of_group(buffered: Vec<v1::NewMessage>) -> LastSends {
         LastSends { buffered, ..LastSends::default() }
     }
 

@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use bytes::Bytes;
-use handfast_protocol::limits::{IDS_PER_MESSAGE_MAX, RECEIVE_MESSAGES_MAX};
+use handfast_protocol::limits::RECEIVE_MESSAGES_MAX;
 use handfast_protocol::{Selector, check_order_key};
 use handfast_wire::{Malformed, v1};
 
@@ -23,10 +23,8 @@ pub struct ReceiveOptions {
     pub(crate) key: Option<Bytes>,
     pub(crate) selector: Option<Selector>,
     pub(crate) timeout: Option<Duration>,
-    pub(crate) hold: bool,
-    pub(crate) ids_per_message: u32,
-    /// The database may carry the sends of the transactions that are received ahead (P260).
-    pub(crate) carries: bool,
+    hold: bool,
+    ids_per_message: u32,
 }
 
 impl Default for ReceiveOptions {
@@ -39,7 +37,6 @@ impl Default for ReceiveOptions {
             timeout: None,
             hold: false,
             ids_per_message: 0,
-            carries: false,
         }
     }
 }
@@ -95,10 +92,6 @@ impl ReceiveOptions {
         ReceiveOptions { max, ids_per_message: GROUP_IDS_PER_MESSAGE, ..self }
     }
 
-    pub(crate) fn for_worker_ahead(self) -> ReceiveOptions {
-        ReceiveOptions { carries: true, ids_per_message: IDS_PER_MESSAGE_MAX, ..self }
-    }
-
     /// Fails for options that the server would refuse, or would not understand.
     pub(crate) fn validate(&self, begins: bool) -> Result<(), RequestError> {
         if !(1..=RECEIVE_MESSAGES_MAX).contains(&self.max) {
@@ -122,7 +115,7 @@ impl ReceiveOptions {
         queue: &str,
     ) -> Result<Result<v1::ReceivedMany, v1::NoMessage>, RequestError> {
         let timeout_ms = millis(self.timeout.unwrap_or(TRANSACTION_TIMEOUT_DEFAULT));
-        let begin = transaction.is_none().then_some(v1::Begin { timeout_ms, hold: self.hold, ..v1::Begin::default() });
+        let begin = transaction.is_none().then_some(v1::Begin { timeout_ms, after: String::new(), hold: self.hold });
         let (queue, wait_ms) = (queue.to_owned(), millis(self.wait));
         let selector = self.selector.as_ref().map(ToString::to_string).unwrap_or_default();
         let (max, order_key) = (self.max as u32, self.key.unwrap_or_default());

@@ -1,4 +1,4 @@
-//! The sends of a worker's transaction that wait for its commit, with the ids that its receive has reserved (Q40).
+//! The sends of a worker's group that wait for its commit, with the ids that its receive has reserved (Q40).
 
 use handfast_protocol::MessageId;
 use handfast_wire::v1;

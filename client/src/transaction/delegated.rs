@@ -47,7 +47,7 @@ impl Transaction {
     /// time limit of a delegated transaction applies. Used by triggers.
     #[doc(hidden)]
     pub async fn request_commit_ahead(&mut self, name: &str) -> Result<bool, EnlistError> {
-        self.own.exclude_company().await.map_err(EnlistError::RollbackOnly)?;
+        self.own.refuse_in_group().map_err(EnlistError::RollbackOnly)?;
         let database = resource_name(&self.own.session, name)?;
         if self.pool.known(&database).is_some() {
             // The work at the database may begin while the coordinator is asked.

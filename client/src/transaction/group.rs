@@ -10,7 +10,7 @@ use handfast_wire::v1::blame::Kind;
 
 use super::Transaction;
 use crate::branch::Branch;
-use crate::branch::queue_work::{Company, RowUse};
+use crate::branch::queue_work::RowUse;
 use crate::commit::request::LastSends;
 use crate::commit::within::Within;
 use crate::error::{HandlerError, RequestError};
@@ -27,12 +27,7 @@ fn limit_lock_waits_sql(kind: ResourceKind) -> Option<&'static str> {
 impl Transaction {
     pub(crate) fn begin_calls(&mut self) {
         self.count_no_attempts();
-        self.own.company = Company::Group;
-        self.buffer_sends();
-    }
-
-    pub(super) fn buffer_sends(&mut self) {
-        self.own.buffer = Some(Box::new(SendBuffer::new(std::mem::take(&mut self.reserved_ids))));
+        self.own.group = Some(Box::new(SendBuffer::new(std::mem::take(&mut self.reserved_ids))));
     }
 
     /// Puts the call's [`Self::send_with_commit`] before the next call's sends, and reports an error that it has ignored.
@@ -40,7 +35,7 @@ impl Transaction {
         self.has_earlier_call = true;
         self.send_last_now().await?;
         // No savepoint of a later call can undo these sends, so they need no row.
-        if let (Some(buffer), RowUse::Buffered) = (&mut self.own.buffer, self.own.row_use) {
+        if let (Some(buffer), RowUse::Buffered) = (&mut self.own.group, self.own.row_use) {
             buffer.remove_send_row(self.own.send_row);
             self.own.row_use = RowUse::None;
         }
@@ -48,7 +43,7 @@ impl Transaction {
     }
 
     pub(crate) fn end_calls(&mut self) {
-        self.last_sends = LastSends::of_buffer(self.own.buffer.take().unwrap_or_default().take());
+        self.last_sends = LastSends::of_group(self.own.group.take().unwrap_or_default().take());
     }
 
     /// Returns whether any database has such a limit.

@@ -166,7 +166,7 @@ impl Transaction {
         }
         // A pooled connection that the first call has joined serves the whole group.
         if lent.is_some() || self.has_earlier_call {
-            self.own.exclude_company().await.map_err(EnlistError::RollbackOnly)?;
+            self.own.refuse_in_group().map_err(EnlistError::RollbackOnly)?;
         }
         if lent.is_some() {
             // A lent connection cannot be tried a second time, so the coordinator is asked first.
@@ -221,7 +221,7 @@ impl Transaction {
     }
 
     async fn join_queues(&mut self, name: &ResourceName) -> Result<(), EnlistError> {
-        self.own.exclude_company().await.map_err(EnlistError::RollbackOnly)?;
+        self.own.refuse_in_group().map_err(EnlistError::RollbackOnly)?;
         let Enlisted { resource, xid, .. } = self.enlist_now(name, false).await?;
         let joined = match resource.kind {
             ResourceKind::Service => QueuesBranch::start(&self.pool, &resource, &xid, self.own.deadline()).await,
@@ -233,7 +233,7 @@ impl Transaction {
     }
 
     async fn join_participant(&mut self, name: &ResourceName) -> Result<(), EnlistError> {
-        self.own.exclude_company().await.map_err(EnlistError::RollbackOnly)?;
+        self.own.refuse_in_group().map_err(EnlistError::RollbackOnly)?;
         let joined = match self.enlist_now(name, false).await?.resource.kind {
             ResourceKind::Participant => Ok(Branch::Participant),
             kind => Err(other_kind(name.clone(), kind, "enlist")),
@@ -244,7 +244,6 @@ impl Transaction {
     /// A last resource joins with the request to commit, if it is known from before and no other resource has joined. Any other
     /// resource joins at once. Also returns [`Enlisted::probes`].
     async fn enlist_database(&mut self, name: &ResourceName) -> Result<(Arc<Resource>, Vec<String>), EnlistError> {
-        self.own.leave_chain_unless_at(name).await.map_err(EnlistError::RollbackOnly)?;
         // The transaction is delegated to this very database, whatever has been registered since.
         if let Some(delegated) = self.joining.clone().filter(|last| last.name == *name && self.is_delegated()) {
             return self.enter_join().map(|()| (delegated, Vec::new()));
@@ -265,7 +264,6 @@ impl Transaction {
         &mut self,
         name: &ResourceName,
     ) -> Result<(Arc<Resource>, Option<Arc<v1::Script>>), EnlistError> {
-        self.own.leave_chain_unless_at(name).await.map_err(EnlistError::RollbackOnly)?;
         if let Some(script) = self.pool.script(name)
             && let Some(known) = self.join_with_commit(name)?
         {

@@ -48,7 +48,7 @@ impl Transaction {
         if !self.branches.contains_key(&name) {
             // The connection that the first call of a group has joined serves the whole group.
             if self.has_earlier_call {
-                self.own.exclude_company().await.map_err(EnlistError::RollbackOnly)?;
+                self.own.refuse_in_group().map_err(EnlistError::RollbackOnly)?;
             }
             let joined = pool.join(JoinRequest { tx: self, name: &name, isolation }).await;
             // As with `Handler::join`, a database that is not registered yet counts against no message.

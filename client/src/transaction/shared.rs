@@ -32,7 +32,7 @@ impl Transaction {
     /// The commit rolls back unless the dependent of every token has finished, so export a token only for a call that
     /// you make, and wait for that call. A dependent can export too. A transaction has at most 16 tokens.
     pub async fn export(&mut self) -> Result<String, RequestError> {
-        self.own.exclude_company().await.map_err(invalid)?;
+        self.own.refuse_in_group().map_err(invalid)?;
         if self.role == Role::Alone {
             self.role = Role::Owner;
         }

@@ -191,7 +191,7 @@ impl Transaction {
     /// The server's part of [`Self::within`]. A worker gives the `limit` of its transaction (P243). Used by the HTTP API.
     #[doc(hidden)]
     pub async fn opening_sql(&mut self, resource: &str, limit: Option<Duration>) -> Result<Vec<String>, WithinError> {
-        self.own.exclude_company().await.map_err(WithinError::RollbackOnly)?;
+        self.own.refuse_in_group().map_err(WithinError::RollbackOnly)?;
         Ok(self
             .enlist_within(resource_name(&self.own.session, resource)?, limit)
             .await
@@ -257,7 +257,7 @@ impl Transaction {
     /// The server's part of [`Self::prepare`]. A repetition has the same result. Used by the HTTP API.
     #[doc(hidden)]
     pub async fn closing_sql(&mut self) -> Result<Vec<String>, WithinError> {
-        self.own.exclude_company().await.map_err(WithinError::RollbackOnly)?;
+        self.own.refuse_in_group().map_err(WithinError::RollbackOnly)?;
         let Some(within) = &mut self.within else {
             let text = "there is nothing to prepare; enlist a database with within first".to_owned();
             return Err(RequestError::from(Refused { code: RefusalCode::Invalid, text, expected: 0 }).into());

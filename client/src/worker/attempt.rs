@@ -14,7 +14,6 @@ use handfast_wire::v1::blame::Kind;
 use tokio::time::{Instant, timeout};
 
 use super::Handler;
-use super::ahead::Ahead;
 use super::calls::Calls;
 use super::error::Verdict;
 use super::hook::Hook;
@@ -25,7 +24,6 @@ use super::signals::{HANDLING, Signals};
 use crate::commit::AppliedBlame;
 use crate::error::{HandlerError, HandlerResult};
 use crate::limits::HANDLER_GRACE;
-use crate::transaction::chained::may_be_refusal;
 use crate::{NotCommitted, Received, Transaction};
 
 pub(super) struct Call<'a> {
@@ -38,33 +36,16 @@ pub(super) struct Call<'a> {
     pub group: Option<&'a GroupSize>,
     pub took: &'a mut Duration,
     pub hook: Option<&'a Hook>,
-    pub ahead: Option<&'a mut Ahead>,
 }
-
-/// The hook gets this in place of the refusal, so that it reports that only if the message fails alone.
-const RUNS_ALONE: Verdict = Verdict::Cancelled("it was received ahead and could not commit, so it will run alone");
 
 impl Call<'_> {
     /// Returns the result for the consumer, and the one for the hook.
     pub async fn run(mut self) -> (Attempt, HandlerResult) {
         if let Err(error) = self.until_cancelled().await {
-            if self.tx.must_run_alone() && !matches!(Verdict::of(&*error), Some(Verdict::TimedOut)) {
-                drop(self.claim);
-                let ended = self.tx.rollback(Blame::None).await;
-                let attempt = ended.map_or_else(|error| Attempt::Outage(error.to_string()), |_| Attempt::Declined);
-                return (attempt, Err(RUNS_ALONE.into()));
-            }
             return (self.fail(&error).await, Err(error));
         }
         drop(self.claim);
-        let is_ahead = self.tx.is_ahead();
-        let result = match self.ahead {
-            Some(ahead) => ahead.commit(self.tx).await,
-            None => self.tx.commit().await.into_result(),
-        };
-        if is_ahead && matches!(&result, Err(NotCommitted::RolledBack { why }) if may_be_refusal(why)) {
-            return (Attempt::Declined, Err(RUNS_ALONE.into()));
-        }
+        let result = self.tx.commit().await.into_result();
         let attempt = match &result {
             Ok(()) => Attempt::Committed(self.messages.len()),
             Err(_) if self.signals.take_conflict() => Attempt::Declined,
@@ -144,7 +125,7 @@ async fn call(handler: &Handler, tx: &mut Transaction, calls: Calls<'_>) -> Hand
     if handler.server.is_some() {
         tx.send_last_now().await?;
     }
-    Ok(tx.end_ahead_call().await?)
+    Ok(())
 }
 
 pub(super) async fn roll_back(

@@ -7,7 +7,6 @@ use handfast_protocol::{Blame, GlobalId, MessageId, shell_word};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::ahead::Ahead;
 use super::attempt::{Call, roll_back};
 use super::error::Verdict;
 use super::hook::Hook;
@@ -63,22 +62,13 @@ fn misuse(error: &HomeError) -> Option<String> {
 
 impl Consumer {
     pub async fn run(self) -> Result<(), WorkerError> {
-        let mut ahead = Ahead::of(&self.handfast, &self.handler).filter(|_| !self.is_drain);
-        let result = self.consume(ahead.as_mut()).await;
-        if let Some(ahead) = &ahead {
-            ahead.end_chain().await;
-        }
-        result
-    }
-
-    async fn consume(&self, mut ahead: Option<&mut Ahead>) -> Result<(), WorkerError> {
         let (queue, mut unsettled) = (&self.handler.queue, None::<Unsettled>);
         let (mut action, mut last_message) = (Action::Receive { failures: 0 }, None);
         let (mut wait_until_empty, mut delayed_since) = (WORKER_WAIT_UNTIL_EMPTY, None);
         while !self.progress.borrow().is_stopping {
             let round = self.progress.borrow().round;
             let wait = if self.until_empty { wait_until_empty } else { WORKER_WAIT };
-            let attempt = self.attempt(&mut unsettled, ahead.as_deref_mut(), wait).await?;
+            let attempt = self.attempt(&mut unsettled, wait).await?;
             if self.until_empty {
                 self.record(round, &attempt)?;
             }
@@ -125,12 +115,7 @@ impl Consumer {
 
     /// `unsettled` is the last transaction, if its database may not have ended it. The next message must not overtake
     /// one that it returns.
-    async fn attempt(
-        &self,
-        unsettled: &mut Option<Unsettled>,
-        mut ahead: Option<&mut Ahead>,
-        wait: Duration,
-    ) -> Result<Attempt, WorkerError> {
+    async fn attempt(&self, unsettled: &mut Option<Unsettled>, wait: Duration) -> Result<Attempt, WorkerError> {
         if let Some(last) = unsettled
             && let Err(why) = self.settle(last).await
         {
@@ -143,11 +128,6 @@ impl Consumer {
             receive = receive.for_group(size.borrow().next());
         }
         let received = match server {
-            _ if let Some(ahead) = &mut ahead
-                && let Some(next) = ahead.next().await =>
-            {
-                Ok(Ok(next))
-            }
             Some(server) => {
                 let (session, pool) = (self.handfast.session.clone(), Arc::clone(&self.handfast.pool));
                 Box::pin(Transaction::begin_receive_at(session, pool, (server, queue), receive)).await
@@ -166,10 +146,7 @@ impl Consumer {
             }
         };
         let id = tx.id();
-        let attempt = match ahead {
-            Some(ahead) => ahead.lead(tx, async |tx, ahead| self.process(tx, &messages, Some(ahead)).await).await,
-            None => self.process(tx, &messages, None).await,
-        };
+        let attempt = self.process(tx, &messages).await;
         let is_within = self.signals.take_within();
         match (&attempt, &messages[..]) {
             (Attempt::Outage(_), [first, ..]) => {
@@ -202,7 +179,7 @@ impl Consumer {
         }
     }
 
-    async fn process(&self, mut tx: Transaction, messages: &[Received], ahead: Option<&mut Ahead>) -> Attempt {
+    async fn process(&self, mut tx: Transaction, messages: &[Received]) -> Attempt {
         let fails_at = tx.is_held().then(|| Instant::now() + 2 * tx.time_left() + HANDLER_GRACE);
         let group = self.size.as_ref().filter(|_| messages.len() > 1).map(|size| *size.borrow());
         if group.is_some_and(|group| group.singles > 0) {
@@ -224,7 +201,7 @@ impl Consumer {
         };
         tx.signals = Some(Arc::clone(&self.signals));
         let (handler, signals, hook, mut took) = (&*self.handler, &self.signals, self.hook.as_ref(), Duration::ZERO);
-        let call = Call { handler, signals, claim, tx, messages, group: group.as_ref(), took: &mut took, hook, ahead };
+        let call = Call { handler, signals, claim, tx, messages, group: group.as_ref(), took: &mut took, hook };
         let note = |took, is_committed| {
             let work = Work { calls: messages.len(), took, is_committed };
             if let Some(size) = &self.size {

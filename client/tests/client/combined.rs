@@ -13,7 +13,7 @@ use handfast_wire::v1::transaction_outcome::Kind;
 /// The next request is to begin with a message of `orders`.
 async fn expect_begin_receive(peer: &mut Peer, wait_ms: u64) -> u64 {
     let (id, ask) = peer.next().await;
-    let begin = Some(v1::Begin { timeout_ms: 60_000, ..v1::Begin::default() });
+    let begin = Some(v1::Begin { timeout_ms: 60_000, after: String::new(), hold: false });
     assert_eq!(
         ask,
         Ask::Receive(v1::Receive { transaction: None, queue: "orders".into(), wait_ms, begin, passes_failed: false })

@@ -87,10 +87,6 @@ pub(super) enum ResourceCall {
         id: GlobalId,
         rows: BTreeSet<u32>,
     },
-    /// Precedes them for a transaction whose delegation a new epoch has restored (P263).
-    ReadCarried {
-        id: GlobalId,
-    },
     /// Rolls back a branch of an unlogged transaction. If the call fails, the sweep rolls the branch back.
     Undo {
         id: GlobalId,
@@ -218,7 +214,6 @@ impl Coordinator {
                 ResourceRequest::FenceAll { ids: ids.clone() }
             }
             ResourceCall::ReadSendRows { rows } => ResourceRequest::ReadSendRows { rows: rows.clone() },
-            ResourceCall::ReadCarried { id } => ResourceRequest::ReadCarried { id: *id },
             ResourceCall::UndoSends { id, rows } => ResourceRequest::UndoSends { xid: xid(*id), rows: rows.clone() },
             ResourceCall::ClearSendRows { through } => ResourceRequest::ClearMarkers {
                 from: send_row(*identity.ids().start(), 0),
@@ -272,7 +267,6 @@ impl Coordinator {
             | ResourceCall::Clear { .. }
             | ResourceCall::ClearAnchors
             | ResourceCall::ReadSendRows { .. }
-            | ResourceCall::ReadCarried { .. }
             | ResourceCall::UndoSends { .. }
             | ResourceCall::ClearSendRows { .. }
             | ResourceCall::Verify(_)
@@ -349,7 +343,6 @@ impl Coordinator {
             ResourceCall::Sweep { xid, outcome } => self.swept(cx, &name, &xid, outcome, &result),
             ResourceCall::Clear { through, .. } => self.clear_send_rows(cx, &name, through, &result),
             ResourceCall::ReadSendRows { rows } => self.send_rows_read(cx, &name, rows, &result),
-            ResourceCall::ReadCarried { id } => self.carried_row_read(cx, id, &name, result),
             ResourceCall::UndoSends { id, .. } => self.rows_step_ended(cx, id, &name, result.err().as_ref()),
             ResourceCall::ClearSendRows { through } => {
                 attachment.markers.last_with_rows.take_if(|last| *last <= through && result.is_ok());
@@ -412,7 +405,6 @@ fn check_response_type(
         }
         ResourceCall::Verify(_) => matches!(reply, ResourceResponse::Checked(_) | ResourceResponse::Scanned(_)),
         ResourceCall::ReadSendRows { .. } => matches!(reply, ResourceResponse::Listed(_)),
-        ResourceCall::ReadCarried { .. } => matches!(reply, ResourceResponse::Carried(_)),
         ResourceCall::Clear { .. }
         | ResourceCall::ClearAnchors
         | ResourceCall::ClearSendRows { .. }

@@ -260,8 +260,7 @@ impl Coordinator {
                 transaction.phase = Phase::Delegating;
                 if is(Mutant::GoesBeforeDelegated) {
                     let committers = std::mem::take(&mut transaction.committers);
-                    let go = Response::Go { verifies: false, probe: None, check: None, carried: None };
-                    self.respond_all(cx, committers, &Ok(go));
+                    self.respond_all(cx, committers, &Ok(Response::Go { verifies: false, probe: None, check: None }));
                 }
                 let send_rows = self.transactions[&id].rows_at_last();
                 Command::Delegate { id, resource, branches, chain, send_rows }
@@ -278,7 +277,7 @@ impl Coordinator {
     /// back without one.
     pub(super) fn record_applied(&mut self, cx: &mut Context<'_>, id: GlobalId, result: &Result<Done, Refused>) {
         match result {
-            Ok(Done::Recorded) => self.delegated(cx, id, None),
+            Ok(Done::Recorded) => self.delegated(cx, id),
             Ok(Done::Decided(outcome) | Done::Ended(outcome)) => {
                 // Unlike a conclusion, a decision can be refused, so its successors have waited for this (C3).
                 self.leave_chain(cx, id);

@@ -16,9 +16,8 @@ use crate::state::Recorded;
 use crate::{CallFailed, Command, Done, Forced, Refused, Report, RequestRefused, ResourceResponse, Response};
 
 impl Coordinator {
-    /// Handles a delegation that is now durable, or that a later epoch can restore with the `carried` row (P261). From
-    /// here on, only a durable marker row decides the transaction.
-    pub(super) fn delegated(&mut self, cx: &mut Context<'_>, id: GlobalId, carried: Option<Vec<u8>>) {
+    /// Handles a delegation that is now durable. From here on, only a durable marker row decides the transaction.
+    pub(super) fn delegated(&mut self, cx: &mut Context<'_>, id: GlobalId) {
         self.unrecorded.remove(&id);
         let transaction = self.transactions.get_mut(&id).expect("a proposed transaction stays live");
         transaction.phase = Phase::DELEGATED;
@@ -38,7 +37,7 @@ impl Coordinator {
             self.watch(cx.now, id);
             return self.respond_all(cx, committers, &Ok(Response::Closing(self.within(id))));
         }
-        self.send_go(cx, id, committers, self.must_verify(id), carried);
+        self.send_go(cx, id, committers, self.must_verify(id));
     }
 
     /// Whether the last resource may confirm a commit that its synchronous standbys lack (P124).

@@ -112,12 +112,6 @@ pub enum Action {
     DelayLocal {
         id: GlobalId,
     },
-    /// The host must add the sends of this carried row to the local branch, and then call
-    /// [`Coordinator::carried_sends_added`](super::Coordinator::carried_sends_added) (P263).
-    AddLocal {
-        id: GlobalId,
-        content: Vec<u8>,
-    },
     /// The local branch must leave out the sends with these rows. Its commit is proposed afterwards (P251).
     UndoLocal {
         id: GlobalId,

@@ -12,7 +12,6 @@ mod attachment;
 mod awaits;
 mod begin;
 mod calls;
-mod carried;
 mod chains;
 mod checks;
 mod commit;

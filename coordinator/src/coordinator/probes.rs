@@ -25,19 +25,11 @@ pub(super) struct DelayedGo {
 impl Coordinator {
     /// The probe looks for a lock of the server, which a restart of the database removes. So an unconfirmed session gets
     /// it only after a call has succeeded.
-    pub(super) fn send_go(
-        &mut self,
-        cx: &mut Context<'_>,
-        id: GlobalId,
-        requests: Vec<RequestId>,
-        verifies: bool,
-        carried: Option<Vec<u8>>,
-    ) {
+    pub(super) fn send_go(&mut self, cx: &mut Context<'_>, id: GlobalId, requests: Vec<RequestId>, verifies: bool) {
         let name = self.transactions[&id].last.as_ref().expect("it was delegated");
         if !self.needs_lookup(id, name) || self.lacks_probe(name) || is(Mutant::CommitsUnprobed) {
             let check = self.check_at_go(id);
-            let carried = carried.map(|content| Box::new((id, self.attachments[name].resource.clone(), content)));
-            return self.respond_all(cx, requests, &Ok(Response::Go { verifies, probe: None, check, carried }));
+            return self.respond_all(cx, requests, &Ok(Response::Go { verifies, probe: None, check }));
         }
         let name = name.clone();
         self.delayed_gos.insert(id, DelayedGo { requests, verifies });
@@ -63,11 +55,7 @@ impl Coordinator {
     pub(super) fn send_delayed_go(&mut self, cx: &mut Context<'_>, id: GlobalId, probed: Option<&ResourceName>) {
         let Some(DelayedGo { requests, verifies }) = self.delayed_gos.remove(&id) else { return };
         let probe = probed.map(|name| Box::new((id, self.attachments[name].resource.clone())));
-        self.respond_all(
-            cx,
-            requests,
-            &Ok(Response::Go { verifies, probe, check: self.check_at_go(id), carried: None }),
-        );
+        self.respond_all(cx, requests, &Ok(Response::Go { verifies, probe, check: self.check_at_go(id) }));
     }
 
     /// Every transaction gets the check, because a session's connections may differ, and no lookup would show that.

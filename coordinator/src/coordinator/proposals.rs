@@ -14,8 +14,6 @@ pub(super) enum Pending {
     Record {
         id: GlobalId,
     },
-    /// A `Delegate` whose `Go` has been sent (P261).
-    Carried,
     Conclude {
         id: GlobalId,
         outcome: Outcome,
@@ -99,7 +97,6 @@ impl Coordinator {
                 _ => None,
             }),
             Pending::Record { .. }
-            | Pending::Carried
             | Pending::Contradiction { .. }
             | Pending::ForgetOutcomes
             | Pending::CommitsLost
@@ -119,7 +116,6 @@ impl Coordinator {
         let pending = self.proposals.remove(&proposal).expect("only this coordinator's proposals come back, each once");
         match pending {
             Pending::Record { id } => self.record_applied(cx, id, &result),
-            Pending::Carried => assert!(result.is_ok(), "the host has validated a carried delegation (P261)"),
             Pending::Conclude { id, outcome } => self.concluded(cx, id, outcome, &result),
             Pending::Resolve { id, resolver } => self.unknown_resolved(cx, id, resolver, result),
             Pending::Acknowledge { id, resource, request } => self.acknowledged(cx, id, &resource, request, &result),

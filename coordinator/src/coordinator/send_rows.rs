@@ -12,9 +12,7 @@ use std::ops::Range;
 
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::marker::send_row;
-use handfast_protocol::{
-    CARRIED_ROW, GlobalId, Outcome, ResourceKind, ResourceName, RollbackReason, SendRows, UNDONE_AT_ONCE_MAX,
-};
+use handfast_protocol::{GlobalId, Outcome, ResourceKind, ResourceName, RollbackReason, SendRows, UNDONE_AT_ONCE_MAX};
 
 use super::attachment::AttachState;
 use super::awaits::{DelegatedAwaits, InDoubtAwaits};
@@ -107,9 +105,6 @@ impl Coordinator {
         let rows = transaction.send_rows.as_mut().expect("it is being checked");
         let progress = rows.progress.as_mut().expect("it is being checked");
         if let Some((name, mut numbers)) = progress.unread.pop_first() {
-            if numbers.contains(&CARRIED_ROW) {
-                return self.enqueue(cx, &name, ResourceCall::ReadCarried { id });
-            }
             if numbers.len() >= ROWS_READ_AT_ONCE as usize {
                 let end = std::mem::replace(&mut numbers.end, numbers.start + ROWS_READ_AT_ONCE - 1);
                 progress.unread.insert(name.clone(), numbers.end..end);
@@ -185,7 +180,7 @@ impl Coordinator {
 
     /// A database that has just confirmed a commit to its client is another than the server's (P160). After an outage,
     /// a failover may have lost the commit instead.
-    pub(super) fn marker_is_missing(&mut self, cx: &mut Context<'_>, id: GlobalId, name: &ResourceName) {
+    fn marker_is_missing(&mut self, cx: &mut Context<'_>, id: GlobalId, name: &ResourceName) {
         self.recheck_sessions(name);
         let is_fresh = |it: &LiveTransaction| it.phase.awaits_send_rows() && it.failure.is_none() && !it.is_within();
         if self.transactions.get(&id).is_some_and(is_fresh) && self.needs_lookup(id, name) {

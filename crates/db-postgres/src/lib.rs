@@ -97,10 +97,6 @@ impl Database for Postgres {
         Some(coordinator::join_probe(resource, id))
     }
 
-    fn insert_carried(&self, resource: &Resource, id: GlobalId, content: &[u8]) -> Option<String> {
-        Some(coordinator::carried::insert(resource, id, content))
-    }
-
     fn classify(&self, error: ReportedError<'_>, _resource: Option<&Resource>) -> Option<ErrorClass> {
         client::classify(error)
     }

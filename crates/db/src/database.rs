@@ -99,11 +99,6 @@ pub trait Database: Debug + Send + Sync {
         None
     }
 
-    /// The insert of a transaction's carried row (P261), if this database can have one.
-    fn insert_carried(&self, _resource: &Resource, _id: GlobalId, _content: &[u8]) -> Option<String> {
-        None
-    }
-
     /// Statements that fail if the connection's default database is another one of the instance (P161).
     fn default_database_sql(&self, _check: &handfast_protocol::DefaultDatabaseCheck) -> Vec<String> {
         Vec::new()

@@ -313,20 +313,6 @@ mutants! {
     ClearsSendRowsEarly = "clears-send-rows-early",
     /// Later sends still pass a transaction whose send rows are being read (P254).
     PassesWhileRowsAreRead = "passes-while-rows-are-read",
-    /// `Go` precedes the log although the delivery is not logged yet (P261).
-    CarriesUnlogged = "carries-unlogged",
-    /// Two chains carry sends with one key at the same time (P261).
-    CarriesBesideKey = "carries-beside-key",
-    /// A new epoch does not delegate the logged deliveries (P262).
-    ForgetsDeliveries = "forgets-deliveries",
-    /// Later sends do not wait for a delegated delivery (P262).
-    PassesCarriedSends = "passes-carried-sends",
-    /// A new epoch concludes a delivery without its carried sends (P263).
-    DropsCarriedSends = "drops-carried-sends",
-    /// A further epoch adds the carried sends again (P263).
-    AddsCarriedAgain = "adds-carried-again",
-    /// The seal of a carried row does not cover its transaction (P264).
-    OpensOthersRow = "opens-others-row",
     /// A transaction sends although a replay has marked its message (Q61).
     SendsInReplay = "sends-in-replay",
     /// A message whose replay discards sends shares its transaction with others (Q61).

@@ -17,7 +17,7 @@ use std::time::Duration;
 use crate::remote::{Arrived, RemoteCommand};
 use crate::replay::ReplayCommand;
 use crate::topic::{TopicCommand, TopicRefused};
-use crate::{BodyId, ClientId, GroupId, MessageKey, More, QueueId, SettingsInForce, StageId};
+use crate::{BodyId, GroupId, MessageKey, More, QueueId, SettingsInForce, StageId};
 
 /// A durable change of the queue manager.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -65,9 +65,6 @@ pub enum Command {
     /// Marks the sends with these rows as undone, in the prepared branch or else in the stage (P251). Since feature
     /// level 37. -> [`Done::Staged`]
     UndoSends { xid: Xid, stage: Option<StageId>, rows: BTreeSet<u32> },
-    /// Adds the sends that a database has carried to their prepared branch, unless it has them (P263). Since feature
-    /// level 37. -> [`Done::Staged`]
-    AddSends { xid: Xid, client: ClientId, work: Work },
 
     /// Commits an active branch in one record: a local transaction, a one-phase commit, or the queue's half of a
     /// one-log decision. With `hold`, its sends take their positions but stay locked until [`Command::Release`] (P10).

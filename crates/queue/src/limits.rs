@@ -227,9 +227,6 @@ pub const FORWARDED_ORPHANS_LEVEL: u16 = 36;
 /// The first feature level at which a savepoint undoes sends (P250).
 pub const SEND_ROWS_LEVEL: u16 = 37;
 
-/// The first feature level at which a database carries sends (P260).
-pub const CARRIED_SENDS_LEVEL: u16 = 37;
-
 /// The number of tombstones, and of sent rows, which is part of the stored format. Each takes about 170 bytes in the store.
 pub const RING_SLOTS: u64 = if cfg!(test) { 4 } else { 1_000_000 };
 

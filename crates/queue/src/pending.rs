@@ -11,9 +11,6 @@ use crate::{Load, QueueId};
 pub struct ClientId(pub u64);
 
 impl ClientId {
-    /// The sender of a branch whose sends only its database knows. Its lane is that of all senders (P262).
-    pub const UNKNOWN: ClientId = ClientId(0);
-
     /// `identity` has everything that tells the client from others. Ids are stored, so this must never change.
     pub fn of(identity: &str) -> ClientId {
         ClientId(digest(identity.as_bytes()))

@@ -7,7 +7,6 @@ pub(crate) mod audit;
 mod envelope;
 pub(crate) mod outbox;
 
-use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -17,12 +16,11 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::attachment::{Approach, Attachment};
-use crate::carried_row::CarryingKey;
 use crate::clock::Gap;
 use crate::command::{Batch, Command};
 use crate::identity::Identity;
 use crate::limits::{ENTRY_CAPACITY_MAX, RECORD_BYTES_MAX};
-use crate::logged_locks::{Carrying, LoggedLocks};
+use crate::logged_locks::LoggedLocks;
 
 const VERSION: u8 = 1;
 
@@ -424,54 +422,19 @@ struct LocksV1 {
     messages: Vec<(u32, u8, u64)>,
 }
 
-/// It follows the locks of a logged delivery.
-#[derive(Serialize, Deserialize)]
-struct CarryingV1 {
-    key: [u8; 32],
-    queues: Vec<u32>,
-    chain: u64,
-}
-
 pub(crate) fn encode_locks(locks: &LoggedLocks) -> Bytes {
     let (id, resource) = (locks.id.to_bytes().into(), locks.resource.to_string());
     let messages = locks.messages.iter().map(|key| (key.queue.0, key.priority_level, key.sequence)).collect();
     let mut bytes = vec![VERSION];
     put(&mut bytes, &LocksV1 { id, part: locks.part, resource, messages });
-    if let Some(Carrying { key, queues, chain }) = &locks.carrying {
-        put(
-            &mut bytes,
-            &CarryingV1 { key: key.0, queues: queues.iter().map(|queue| queue.0).collect(), chain: *chain },
-        );
-    }
     bytes.into()
 }
 
 pub(crate) fn decode_locks(bytes: &Bytes) -> Result<LoggedLocks, BatchUnreadable> {
-    let bytes = versioned(bytes)?;
-    let (LocksV1 { id, part, resource, messages }, read) = take(&bytes)?;
-    let carrying = (read < bytes.len()).then(|| take(&bytes[read..])).transpose()?;
-    let carrying = carrying.map(|(CarryingV1 { key, queues, chain }, _)| Carrying {
-        key: CarryingKey(key),
-        queues: queues.into_iter().map(QueueId).collect(),
-        chain,
-    });
+    let (LocksV1 { id, part, resource, messages }, _) = take(&versioned(bytes)?)?;
     let resource = ResourceName::new(resource).map_err(|error| BatchUnreadable::Record(error.to_string()))?;
     let key = |(queue, priority_level, sequence)| MessageKey { queue: QueueId(queue), priority_level, sequence };
-    Ok(LoggedLocks { id: decode_id(&id)?, part, resource, messages: messages.into_iter().map(key).collect(), carrying })
-}
-
-/// The content of a carried row before it is sealed: the numbers of the send rows, and a command of the queues.
-pub(crate) fn encode_carried(send_rows: &Range<u32>, command: &handfast_queue::Command) -> Vec<u8> {
-    let mut bytes = vec![VERSION];
-    put(&mut bytes, send_rows);
-    handfast_queue::encode_command(command, &mut bytes);
-    bytes
-}
-
-pub(crate) fn decode_carried(bytes: &Bytes) -> Result<(Range<u32>, handfast_queue::Command), BatchUnreadable> {
-    let bytes = versioned(bytes)?;
-    let (send_rows, read) = take(&bytes)?;
-    Ok((send_rows, handfast_queue::decode_command(&bytes.slice(read..))?))
+    Ok(LoggedLocks { id: decode_id(&id)?, part, resource, messages: messages.into_iter().map(key).collect() })
 }
 
 fn decode_id(bytes: &[u8]) -> Result<GlobalId, BatchUnreadable> {

@@ -68,41 +68,6 @@ pub enum Command {
     Pending(queue::PendingCommand),
 }
 
-impl Command {
-    /// Whether apply may refuse a prepare because of this earlier command. That is so for all but the ordinary work of
-    /// other transactions, which touches no queue, resource or locked message.
-    pub(crate) fn may_refuse_prepares(&self) -> bool {
-        use coordinator::Command::{Acknowledge, Conclude, Decide, Delegate, ForgetOutcomes, MarkersCleared};
-        use queue::Command::{Commit, CommitPrepared, Prepare, Release, Return, Send, StageBody, StageWork, UndoSends};
-        !matches!(
-            self,
-            Command::Together { .. }
-                | Command::Pending(_)
-                | Command::KeepLocks(_)
-                | Command::ForgetLocks { .. }
-                | Command::Coordinator(
-                    Conclude { .. }
-                        | Decide { .. }
-                        | Delegate { .. }
-                        | Acknowledge { .. }
-                        | MarkersCleared { .. }
-                        | ForgetOutcomes { .. }
-                )
-                | Command::Queue(
-                    Send { .. }
-                        | StageBody { .. }
-                        | StageWork { .. }
-                        | UndoSends { .. }
-                        | Commit { .. }
-                        | Prepare { .. }
-                        | CommitPrepared { .. }
-                        | Release { .. }
-                        | Return { .. }
-                )
-        )
-    }
-}
-
 /// The result of applying one command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Applied {

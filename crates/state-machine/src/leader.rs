@@ -32,7 +32,6 @@ use crate::request::{Refusal, Request, Response};
 use crate::sizes::Sizes;
 use crate::step_context::StepContext;
 use audit::Auditor;
-use carried::Deliveries;
 use configure::Revisions;
 use continuation::Continuation;
 use entries::Entries;
@@ -49,7 +48,6 @@ mod admission;
 mod applied;
 mod audit;
 mod authorization;
-mod carried;
 mod chains;
 mod clock_repair;
 mod combined;
@@ -107,7 +105,6 @@ pub(crate) struct Leader {
     pending: PendingSends,
     logging: BTreeMap<GlobalId, Logging>,
     awaiting_locks: AwaitingLocks,
-    deliveries: Deliveries,
     shown: ReadableBodies,
     /// The claim of each connection's latest token, for checks between its requests. Requests without a session share
     /// one connection id, so the user is part of the key.
@@ -155,7 +152,6 @@ impl Leader {
             pending: PendingSends::default(),
             logging: BTreeMap::new(),
             awaiting_locks: BTreeMap::new(),
-            deliveries: Deliveries::default(),
             shown: ReadableBodies::default(),
             token_claims: BTreeMap::new(),
             spare: Vec::new(),
@@ -260,9 +256,8 @@ impl Leader {
                 let receive = |xid| leader::Request::ReceiveMany { xid, queue, wait, batch };
                 self.begin_receive(context, caller, (timeout, hold), receive, out)
             }
-            Request::BeginAhead { after, transactions, timeout, queue, batch, hold, carrying_key } => {
-                let asked = (after, transactions, timeout, hold);
-                self.begin_ahead(context, caller, asked, (&queue, batch), carrying_key, out)
+            Request::BeginAhead { after, transactions, timeout, queue, batch, hold } => {
+                self.begin_ahead(context, caller, (after, transactions, timeout, hold), (&queue, batch), out)
             }
             Request::SendCommit { id, votes, messages } => {
                 self.send_commit(context, caller, (id, votes), messages, out)
@@ -455,7 +450,6 @@ impl Leader {
         self.token_claims.retain(|(other, _), _| *other != connection);
         self.detach_sources(context, connection, out);
         self.table_readers.remove(&connection);
-        self.deliveries.disconnected(connection);
         self.step_manager(context, for_queues, out)
     }
 
@@ -604,7 +598,6 @@ impl Leader {
                     self.manager.undo_sends(crate::state::local_branch(id), rows, &mut actions);
                     self.carry_manager(context, actions, out)?;
                 }
-                coordinator::Action::AddLocal { id, content } => self.add_carried_sends(context, id, &content, out)?,
                 coordinator::Action::LogLocks { id, resource } => self.start_logging(context, id, resource, out),
                 coordinator::Action::CloseLocal { id, reason } => {
                     self.rollback_local(context, id, reason, None, &[], out)?;

@@ -19,7 +19,6 @@
 mod attachment;
 mod attachments;
 mod audit;
-mod carried_row;
 mod clock;
 mod codec;
 mod command;
@@ -60,7 +59,6 @@ pub use handfast_mutants::BUILT_IN as MUTANTS_BUILT_IN;
 
 pub use attachment::{Approach, Attached, Attachment};
 pub use audit::{AuditCommand, AuditEntry, AuditRequest, Audited, Change};
-pub use carried_row::CarryingKey;
 pub use clock::{Calendar, Clock, ClockReference, ClockStatus, Gap, Reading, SavedClock, Timekeeper};
 pub use codec::{BatchUnreadable, commands_in, decode_batch, encode_batch};
 pub use command::{Applied, Batch, Command};

@@ -83,9 +83,6 @@ pub const LINGER: Duration = Duration::from_millis(2);
 /// The same for the conclusion of a transaction that has a successor in its chain, with which it can share an fsync (C9).
 pub const CHAIN_LINGER: Duration = Duration::from_millis(10);
 
-/// The most queues that a logged delivery names for its sends.
-pub const CARRIED_QUEUES_MAX: usize = 8;
-
 /// The transaction ids of an epoch start at a random number up to this value (P1). Two epochs are very unlikely to
 /// overlap, and 18 quintillion ids remain above it.
 pub const ID_START_MAX: u64 = (1 << 48) - 1;

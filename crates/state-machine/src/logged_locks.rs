@@ -1,13 +1,12 @@
 //! The messages that a transaction with an unguarded early marker has received. They are logged before the application
-//! can commit rows for them, so that the next leader locks them again until it has checked the marker (P144). The
-//! record of a logged delivery has the same form (P260).
+//! can commit rows for them, so that the next leader locks them again until it has checked the marker (P144).
 
-use bytes::Bytes;
+use std::ops::ControlFlow;
+
 use handfast_protocol::{GlobalId, ResourceName};
-use handfast_queue::{MessageKey, QueueId};
-use handfast_store::{Family, Overlay, StoreError};
+use handfast_queue::MessageKey;
+use handfast_store::{Family, Overlay, Store, StoreError};
 
-use crate::carried_row::CarryingKey;
 use crate::codec::{decode_locks, encode_locks};
 use crate::fatal::unreadable;
 
@@ -23,18 +22,6 @@ pub struct LoggedLocks {
     /// The database with the marker.
     pub resource: ResourceName,
     pub messages: Vec<MessageKey>,
-    /// Set for a logged delivery, which has one part.
-    pub carrying: Option<Carrying>,
-}
-
-/// What a later epoch needs to find the sends that a delivery's database has carried.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Carrying {
-    pub key: CarryingKey,
-    /// The only queues to which it can carry sends.
-    pub queues: Vec<QueueId>,
-    /// The sequence number of the first transaction of its chain (C5).
-    pub chain: u64,
 }
 
 impl LoggedLocks {
@@ -47,11 +34,13 @@ impl LoggedLocks {
     }
 
     /// Returns the records by transaction and part.
-    pub(crate) fn read_all(overlay: &Overlay<'_>) -> Result<Vec<LoggedLocks>, StoreError> {
-        let decode = |(key, value): (Bytes, Bytes)| {
-            decode_locks(&value).map_err(|cause| unreadable("logged locks", &key, &cause))
-        };
-        overlay.scan(Family::State, &[KEY], &[KEY + 1], usize::MAX)?.into_iter().map(decode).collect()
+    pub(crate) fn read_all(store: &dyn Store) -> Result<Vec<LoggedLocks>, StoreError> {
+        let mut all = Vec::new();
+        store.scan(Family::State, &[KEY], &[KEY + 1], &mut |key, value| {
+            all.push(decode_locks(&value.to_vec().into()).map_err(|cause| unreadable("logged locks", key, &cause)));
+            ControlFlow::Continue(())
+        })?;
+        all.into_iter().collect()
     }
 }
 
@@ -62,6 +51,7 @@ fn key(id: GlobalId, part: u32) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use handfast_protocol::Timestamp;
+    use handfast_queue::QueueId;
 
     use super::*;
     use crate::{Batch, Command, decode_batch, encode_batch};
@@ -70,15 +60,10 @@ mod tests {
     fn the_stored_form_stays() {
         let id = GlobalId::from_bytes(&[7; 40]).unwrap();
         let messages = vec![MessageKey { queue: QueueId(4), priority_level: 5, sequence: 6 }];
-        let locks = LoggedLocks { id, part: 2, resource: ResourceName::new("db").unwrap(), messages, carrying: None };
+        let locks = LoggedLocks { id, part: 2, resource: ResourceName::new("db").unwrap(), messages };
         let record = [&[1, 40][..], &[7; 40], &[2, 2, b'd', b'b', 1, 4, 5, 6]].concat();
         assert_eq!(encode_locks(&locks), record);
         assert_eq!(key(id, 2), [&[0xF7][..], &[7; 40], &[0, 0, 0, 2]].concat());
-        let carrying = Some(Carrying { key: CarryingKey([9; 32]), queues: vec![QueueId(8)], chain: 3 });
-        let (delivery, stored) =
-            (LoggedLocks { carrying, ..locks.clone() }, [&record[..], &[9; 32], &[1, 8, 3]].concat());
-        assert_eq!(encode_locks(&delivery), stored);
-        assert_eq!(decode_locks(&stored.into()), Ok(delivery));
 
         let commands = vec![Command::KeepLocks(Box::new(locks)), Command::ForgetLocks { id, parts: 3 }];
         let batch = Batch { epoch: 1, now: Timestamp(1), number: 1, commands };

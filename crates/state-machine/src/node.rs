@@ -45,8 +45,6 @@ pub struct Node<S: Store> {
     held: Option<Held>,
     /// `None` unless commits wait for a standby.
     standby: Option<Box<StandbyWait>>,
-    /// Also holds during a step, which takes `standby` out.
-    waits_for_standby: bool,
     own_names: Vec<RemoteName>,
     /// The events of sessions that wait for the lookup of their first commit, in order (P160).
     paused: Vec<Event>,
@@ -69,7 +67,6 @@ impl<S: Store> fmt::Debug for Node<S> {
             is_stopping,
             held,
             standby,
-            waits_for_standby: _,
             own_names,
             paused,
             waiting,
@@ -99,7 +96,6 @@ impl<S: Store> Node<S> {
             is_stopping: false,
             held: None,
             standby: None,
-            waits_for_standby: false,
             own_names: Vec::new(),
             paused: Vec::new(),
             waiting: WaitingRequests::default(),
@@ -131,7 +127,7 @@ impl<S: Store> Node<S> {
     /// or for ever if that is [`Duration::MAX`]. Call this before [`Event::Lead`].
     #[must_use]
     pub fn waiting_for_standby(self, limit: Duration) -> Node<S> {
-        Node { standby: Some(Box::new(StandbyWait::new(limit))), waits_for_standby: true, ..self }
+        Node { standby: Some(Box::new(StandbyWait::new(limit))), ..self }
     }
 
     /// Returns `None` unless the node is [`Node::waiting_for_standby`].
@@ -311,7 +307,8 @@ impl<S: Store> Node<S> {
     /// Lets a request wait if it would miss a commit (P187), and handles those whose wait has ended.
     fn step_after_commits(&mut self, now: Timestamp, event: Event, out: &mut Vec<Action>) -> Result<(), Fatal> {
         if let Some(leader) = &self.leader {
-            let commits = recent_commits::awaited_by((now, &event), (&self.state.queue, &self.store), leader)?;
+            let commits =
+                recent_commits::awaited_by((now, &event), (&self.state.queue, &self.store), leader.coordinator())?;
             if !commits.is_empty() {
                 self.waiting.push(now, event, self.address, commits);
                 return Ok(());
@@ -527,9 +524,6 @@ impl<S: Store> Node<S> {
             };
             let mut leader = Leader::new(context, leadership, self.sizes, recovery, out)?;
             leader.set_space(self.space);
-            if self.waits_for_standby {
-                leader.carry_no_sends();
-            }
             if self.is_stopping {
                 leader.begin_stop();
             }

@@ -11,7 +11,6 @@ use handfast_queue::state::State as QueueState;
 use handfast_store::{Store, StoreError};
 
 use crate::event::Event;
-use crate::leader::Leader;
 use crate::limits::RECENT_COMMITS_AWAITED_FOR;
 use crate::request::Request;
 use crate::state::local_id;
@@ -34,8 +33,6 @@ pub(crate) struct Waiting {
 pub(crate) enum Commit {
     AtQueues(Xid),
     AtDatabase(GlobalId, ResourceName),
-    /// A transaction whose prepare was not applied at its report (P261).
-    Carried(GlobalId),
     /// The number of sends that wait outside their queue (P210).
     Waiting(u64),
 }
@@ -59,7 +56,6 @@ impl WaitingRequests {
         let is_pending = |commit: &Commit| {
             leading.is_some_and(|coordinator| match commit {
                 Commit::AtQueues(xid) => queues.is_prepared(xid) || queues.holds(xid),
-                Commit::Carried(id) => coordinator.is_unfinished(*id),
                 Commit::Waiting(number) => queues.pending().contains(*number),
                 Commit::AtDatabase(id, name) => coordinator.is_committing_at(*id, name),
             })
@@ -96,13 +92,10 @@ fn request_of(event: &Event) -> Option<(&Caller, &Request)> {
 pub(crate) fn awaited_by(
     (now, event): (Timestamp, &Event),
     (queues, store): (&QueueState, &dyn Store),
-    leader: &Leader,
+    coordinator: &Coordinator,
 ) -> Result<Vec<Commit>, StoreError> {
-    let coordinator = leader.coordinator();
-    let reported_in = |queue: &QueueName| {
+    let reported_in = |queue| {
         let mut commits = changing(queues, queue, coordinator, |id| coordinator.is_reported(id));
-        let unapplied = queues.queue_named(&queue.whole()).into_iter().flat_map(|it| leader.unapplied_in(it.id));
-        commits.extend(unapplied.filter(|id| coordinator.is_reported(*id)).map(Commit::Carried));
         commits.extend(last_waiting(queues, queue, now));
         commits
     };

@@ -48,8 +48,6 @@ pub enum Request {
         queue: QueueName,
         batch: queues::Batch,
         hold: bool,
-        /// If set, the server may log the deliveries, and let their database carry the sends (P260).
-        carrying_key: Option<crate::CarryingKey>,
     },
     /// Like [`Request::BeginReceive`], for a batch. -> [`Response::BegunMany`] or [`queues::Response::NoMessage`]
     BeginReceiveMany {
@@ -161,7 +159,6 @@ pub struct BegunAhead {
     pub deadline: Timestamp,
     pub received: Vec<queues::Received>,
     pub held: bool,
-    pub reserved_ids: Option<queues::IdRange>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use handfast_access::On;
 use handfast_coordinator as coordinator;
 use handfast_directory as directory;
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{Bqual, CARRIED_ROW, GlobalId, Outcome, RemoteName, Timestamp, UserId, Xid};
+use handfast_protocol::{Bqual, GlobalId, Outcome, RemoteName, Timestamp, UserId, Xid};
 use handfast_queue as queue;
 use handfast_queue::MessageKey;
 use handfast_queue::remote::RemoteCommand;
@@ -236,9 +236,6 @@ impl State {
         Ok(match command {
             Command::BeginEpoch { leadership, manager_id, incarnation, level } => {
                 check_level(level)?;
-                if self.identity.is_some_and(|identity| identity.incarnation == incarnation) {
-                    self.delegate_logged_deliveries(overlay, now)?;
-                }
                 self.queue.begin_leadership(overlay, leadership);
                 let level = self.identity.map_or(level, |identity| identity.level.max(level));
                 let identity = Identity { manager_id, incarnation, epoch: self.epoch() + 1, now, level };
@@ -378,20 +375,6 @@ impl State {
             }
         }
         Ok(has_effect)
-    }
-
-    /// Ends an epoch with the delegations that it may have lost (P262). Apply refuses those that the log has, and those
-    /// that the leader would have refused too.
-    fn delegate_logged_deliveries(&mut self, overlay: &mut Overlay<'_>, now: Timestamp) -> Result<(), StoreError> {
-        for LoggedLocks { id, resource, messages, carrying, .. } in LoggedLocks::read_all(overlay)? {
-            let Some(carrying) = carrying.filter(|_| !is(Mutant::ForgetsDeliveries)) else { continue };
-            let chain = Some(GlobalId { sequence: carrying.chain, ..id }).filter(|first| *first != id);
-            let send_rows = CARRIED_ROW..CARRIED_ROW + 1;
-            let delegate = coordinator::Command::Delegate { id, resource, branches: Vec::new(), chain, send_rows };
-            let work = self.queue.work_of_unknown_sender(now, messages, &carrying.queues);
-            self.apply_together(overlay, now, queue::Command::Prepare { xid: local_branch(id), work }, delegate)?;
-        }
-        Ok(())
     }
 
     /// Begins an epoch. The queue manager keeps the id from its first epoch.

@@ -37,7 +37,7 @@ pub enum Malformed {
     #[error("a receive returns 1 to {max} messages, not {0}", max = handfast_protocol::limits::RECEIVE_MESSAGES_MAX)]
     ReceiveCount(usize),
     #[error(
-        "only a receive that begins a transaction reserves message ids, at most {max} for each message",
+        "only a receive that begins one transaction reserves message ids, at most {max} for each message",
         max = handfast_protocol::limits::IDS_PER_MESSAGE_MAX
     )]
     ReservedIds,

@@ -1,6 +1,5 @@
 //! The Rust client's worker, against a real server and PostgreSQL.
 
-mod ahead;
 mod failures;
 mod lifecycle;
 mod snippets;

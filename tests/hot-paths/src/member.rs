@@ -100,9 +100,7 @@ impl Member {
                     unreachable!("no path has an early marker or a second epoch")
                 }
                 ResourceRequest::CommitMany { .. } => unreachable!("no path has a service"),
-                ResourceRequest::ReadSendRows { .. }
-                | ResourceRequest::ReadCarried { .. }
-                | ResourceRequest::UndoSends { .. } => {
+                ResourceRequest::ReadSendRows { .. } | ResourceRequest::UndoSends { .. } => {
                     unreachable!("no path has send rows")
                 }
                 ResourceRequest::CheckMarkers(check) => {

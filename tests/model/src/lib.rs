@@ -4,10 +4,8 @@
 //!
 //! [`delivery`] models forwarding to another queue manager, [`envelopes`] the same over routers, [`keys`] a queue that
 //! keeps the order of each key, [`leaders`] a cluster with two leaders at once, [`early`] a transaction that a
-//! framework commits, [`dependents`] one in three processes, [`holds`] the order and visibility of two commits at
-//! another queue manager, and [`carried`] two whose delegations the log can lose.
-//!
-//! The rest of the crate is [`Protocol`], the model of atomic commit.
+//! framework commits, [`dependents`] one in three processes, and [`holds`] the order and visibility of two commits at
+//! another queue manager. The rest of the crate is [`Protocol`], the model of atomic commit.
 //! One transaction is enough, because ids are never reused (P1) and every message names its branch and request (D5).
 //! The implementation must ensure that a response is never matched to the wrong request.
 //!
@@ -26,7 +24,6 @@
 mod action;
 mod apply;
 mod branch;
-pub mod carried;
 mod client;
 mod configuration;
 pub mod configurations;

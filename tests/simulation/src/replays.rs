@@ -146,15 +146,8 @@ impl World {
             2 => drop(self.call(Request::Rollback { id, blame: Some(Blame::Reject { error }) })),
             _ => {
                 let (transactions, batch) = (self.below(3), Batch::of(3));
-                let ahead = self.call(Request::BeginAhead {
-                    after: id,
-                    transactions,
-                    timeout,
-                    queue,
-                    batch,
-                    hold: false,
-                    carrying_key: None,
-                });
+                let ahead =
+                    self.call(Request::BeginAhead { after: id, transactions, timeout, queue, batch, hold: false });
                 self.commit(id, &received)?;
                 if let Some(Response::BegunAhead(chain)) = ahead {
                     chain.iter().try_for_each(|next| self.commit(next.id, &next.received))?;

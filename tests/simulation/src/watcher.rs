@@ -219,7 +219,6 @@ fn of_queue(command: &queue::Command) -> Option<(String, Stage)> {
         | queue::Command::Unstage { .. }
         | queue::Command::DiscardStaged { .. }
         | queue::Command::UndoSends { .. }
-        | queue::Command::AddSends { .. }
         | queue::Command::Release { .. }
         | queue::Command::Return { .. }
         | queue::Command::ReturnDelayed { .. }

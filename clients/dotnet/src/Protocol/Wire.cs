@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: df5a7eb4b325696d9330b080a346e9997cbc9633541a55b201e5381b2de37666
+// Digest of its definitions: 5604eb0da42ee0ea20258e176b0d52db7495140c43d4d3e36f2fcc31400c6fdf
 namespace Handfast;
 
 /// <summary>The fields of the protocol's messages, and the values of its enums.</summary>
@@ -131,7 +131,6 @@ internal static class Wire
         public const NumberField TimeoutMs = (NumberField)1;
         public const TextField After = (TextField)2;
         public const FlagField Hold = (FlagField)3;
-        public const FlagField Carries = (FlagField)4;
     }
 
     internal static class Receive

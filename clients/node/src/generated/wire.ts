@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: df5a7eb4b325696d9330b080a346e9997cbc9633541a55b201e5381b2de37666
+// Digest of its definitions: 5604eb0da42ee0ea20258e176b0d52db7495140c43d4d3e36f2fcc31400c6fdf
 
 export interface Hello {
   version: number;
@@ -117,7 +117,6 @@ export interface Begin {
   timeoutMs: number;
   after: string;
   hold: boolean;
-  carries: boolean;
 }
 
 export interface Receive {
@@ -1046,7 +1045,6 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [1, "timeoutMs", "number", "plain"],
     [2, "after", "string", "plain"],
     [3, "hold", "boolean", "plain"],
-    [4, "carries", "boolean", "plain"],
   ],
   Receive: [
     [1, "transaction", "Transaction", "optional"],

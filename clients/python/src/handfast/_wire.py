@@ -1,5 +1,5 @@
 # Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-# Digest of its definitions: df5a7eb4b325696d9330b080a346e9997cbc9633541a55b201e5381b2de37666
+# Digest of its definitions: 5604eb0da42ee0ea20258e176b0d52db7495140c43d4d3e36f2fcc31400c6fdf
 """The protocol messages that this client uses."""
 
 from __future__ import annotations
@@ -171,7 +171,6 @@ class Begin(Ask):
     timeout_ms: int = protobuf.plain(1, int)
     after: str = protobuf.plain(2, str)
     hold: bool = protobuf.plain(3, bool)
-    carries: bool = protobuf.plain(4, bool)
 
 
 @dataclasses.dataclass

@@ -11,7 +11,6 @@ pub fn action(action: &Action) -> String {
         Action::RollbackLocal { id, reason, blame: Some(CountedBlame::Reject { .. }), .. } => {
             format!("roll back local {} and reject its messages: {reason}", id_text(*id))
         }
-        Action::AddLocal { id, .. } => format!("add local {}", id_text(*id)),
         Action::DelayLocal { id } => format!("delay local {}", id_text(*id)),
         Action::UndoLocal { id, rows } => format!("undo local sends of {}: {}", id_text(*id), rows_text(rows)),
         Action::LogLocks { id, .. } => format!("log locks {}", id_text(*id)),
@@ -99,7 +98,6 @@ fn call_text(request: &ResourceRequest) -> String {
             let each = rows.iter().map(|rows| format!("{} {:?}", id_text(rows.id), rows.numbers));
             format!("read send rows {}", each.collect::<Vec<_>>().join(", "))
         }
-        ResourceRequest::ReadCarried { id } => format!("read carried row of {}", id_text(*id)),
         ResourceRequest::UndoSends { xid, rows } => format!("undo sends of {}: {}", xid_text(xid), rows_text(rows)),
         ResourceRequest::ClearMarkers { through, .. } if through.sequence == u64::from(u32::MAX) => {
             format!("clear send rows through T{}.{}", through.incarnation.0, through.epoch)

@@ -168,7 +168,6 @@ impl Harness {
                 Action::Response { .. }
                 | Action::RollbackLocal { .. }
                 | Action::HoldLocal { .. }
-                | Action::AddLocal { .. }
                 | Action::DelayLocal { .. }
                 | Action::UndoLocal { .. }
                 | Action::LogLocks { .. }

@@ -136,7 +136,6 @@ pub fn fits(req: &ResourceRequest, response: &str) -> bool {
         | ResourceRequest::CheckMarkers(_)
         | ResourceRequest::ListMarkers { .. }
         | ResourceRequest::UndoSends { .. }
-        | ResourceRequest::ReadCarried { .. }
         | ResourceRequest::Forget { .. } => {
             matches!(response, "done" | "unreachable")
         }
@@ -154,7 +153,7 @@ pub fn is_about(req: &ResourceRequest, transaction: &str) -> bool {
         | ResourceRequest::Forget { xid } => of(xid),
         ResourceRequest::ReadSendRows { rows } => rows.iter().any(|rows| rows.id == id(transaction)),
         ResourceRequest::CommitMany { commits } => commits.iter().any(|commit| of(&commit.xid)),
-        ResourceRequest::Fence { id: asked } | ResourceRequest::ReadCarried { id: asked } => *asked == id(transaction),
+        ResourceRequest::Fence { id: fenced } => *fenced == id(transaction),
         ResourceRequest::Inspect { ids, .. }
         | ResourceRequest::Probe { ids, .. }
         | ResourceRequest::FenceAll { ids } => ids.contains(&id(transaction)),

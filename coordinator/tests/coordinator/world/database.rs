@@ -87,9 +87,7 @@ impl Database {
             ResourceRequest::CheckMarkers(_) | ResourceRequest::ListMarkers { .. } => {
                 unreachable!("this host sets no feature level")
             }
-            ResourceRequest::ReadSendRows { .. }
-            | ResourceRequest::ReadCarried { .. }
-            | ResourceRequest::UndoSends { .. } => {
+            ResourceRequest::ReadSendRows { .. } | ResourceRequest::UndoSends { .. } => {
                 unreachable!("no client writes send rows")
             }
             ResourceRequest::ClearMarkers { from, through } => {

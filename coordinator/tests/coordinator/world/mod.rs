@@ -166,9 +166,7 @@ impl World {
                 Action::HoldLocal { .. } | Action::LogLocks { .. } | Action::CloseLocal { .. } => {
                     unreachable!("no client has an early marker")
                 }
-                Action::DelayLocal { .. } | Action::AddLocal { .. } | Action::UndoLocal { .. } => {
-                    unreachable!("no client writes send rows")
-                }
+                Action::DelayLocal { .. } | Action::UndoLocal { .. } => unreachable!("no client writes send rows"),
                 Action::Note(_) => {}
             }
         }

@@ -120,7 +120,6 @@ impl MysqlDriver {
             ResourceRequest::Rollback { .. } => unsupported("rollback of a prepared branch"),
             ResourceRequest::Abort { .. } => unsupported("rollback with a cause"),
             ResourceRequest::UndoSends { .. } => unsupported("undoing of sends"),
-            ResourceRequest::ReadCarried { .. } => unsupported("carried sends"),
             ResourceRequest::Forget { .. } => unsupported("forget"),
         }
     }

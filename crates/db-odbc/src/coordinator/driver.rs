@@ -107,7 +107,6 @@ impl OdbcDriver {
             | ResourceRequest::Rollback { .. }
             | ResourceRequest::Abort { .. }
             | ResourceRequest::UndoSends { .. }
-            | ResourceRequest::ReadCarried { .. }
             | ResourceRequest::Forget { .. } => {
                 return Err(Failure::Unfit("an ODBC resource has no two-phase commit".to_owned()));
             }

@@ -83,12 +83,6 @@ impl PostgresMarker {
                 lease.give_back();
                 Ok(ResourceResponse::Listed(stored.into_iter().collect()))
             }
-            ResourceRequest::ReadCarried { id } => {
-                let lease = self.sessions.take().await?;
-                let content = super::carried::read(&lease.session, &self.resource, id).await?;
-                lease.give_back();
-                Ok(ResourceResponse::Carried(content))
-            }
             ResourceRequest::CheckMarkers(check) => {
                 let lease = self.sessions.take().await?;
                 let found = check_markers(&lease.session, &self.resource, &check).await?;

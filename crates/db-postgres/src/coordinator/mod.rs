@@ -5,7 +5,6 @@
 
 mod address;
 mod branch_status;
-pub(crate) mod carried;
 mod early;
 mod examination;
 mod failure;

@@ -163,7 +163,7 @@ impl Tables {
         let outcome = &self.outcome;
         format!(
             "DELETE FROM {outcome} WHERE ctid = ANY (ARRAY (SELECT ctid FROM {outcome} \
-             WHERE gtrid BETWEEN $1 AND $2 AND outcome <> '{ROLLED_BACK}' ORDER BY gtrid LIMIT $3))"
+             WHERE gtrid BETWEEN $1 AND $2 AND outcome = '{COMMITTED}' ORDER BY gtrid LIMIT $3))"
         )
     }
 }

@@ -112,9 +112,6 @@ impl PostgresTwoPhase {
             ResourceRequest::CommitMany { .. } | ResourceRequest::UndoSends { .. } => {
                 Err(Failure::Unsupported { kind: self.resource.kind, request: "commit of many branches" })
             }
-            ResourceRequest::ReadCarried { .. } => {
-                Err(Failure::Unsupported { kind: self.resource.kind, request: "carried sends" })
-            }
             ResourceRequest::Forget { .. } => Err(Failure::Unsupported { kind: self.resource.kind, request: "forget" }),
         }
     }

@@ -101,7 +101,6 @@ impl SqliteMarker {
             ResourceRequest::Rollback { .. } => unsupported("rollback of a prepared branch"),
             ResourceRequest::Abort { .. } => unsupported("rollback with a cause"),
             ResourceRequest::UndoSends { .. } => unsupported("undoing of sends"),
-            ResourceRequest::ReadCarried { .. } => unsupported("carried sends"),
             ResourceRequest::Forget { .. } => unsupported("forget"),
         }
     }

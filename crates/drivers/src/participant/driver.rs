@@ -103,7 +103,6 @@ impl Participant {
             ResourceRequest::Fence { .. }
             | ResourceRequest::ReadSendRows { .. }
             | ResourceRequest::UndoSends { .. }
-            | ResourceRequest::ReadCarried { .. }
             | ResourceRequest::FenceAll { .. }
             | ResourceRequest::Inspect { .. }
             | ResourceRequest::Probe { .. }

@@ -78,7 +78,6 @@ impl Service {
             ResourceRequest::ClearMarkers { .. } => unsupported("clearing of marker rows"),
             ResourceRequest::CheckMarkers(_)
             | ResourceRequest::ListMarkers { .. }
-            | ResourceRequest::ReadCarried { .. }
             | ResourceRequest::ReadSendRows { .. } => unsupported("check of marker rows"),
         }
     }

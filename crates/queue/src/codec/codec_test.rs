@@ -162,7 +162,6 @@ fn commands() -> Vec<(&'static str, Command)> {
         ("await schema", Command::AwaitSchema { message: key(1), error: GroupId(7) }),
         ("discard staged", Command::DiscardStaged { stage: StageId(8), ids: [id(5)].into() }),
         ("undo sends", Command::UndoSends { xid: xid(), stage: Some(StageId(8)), rows: [2, 3].into() }),
-        ("add sends", Command::AddSends { xid: xid(), client: crate::ClientId(9), work: Work::default() }),
         ("set aside", Command::SetAside { messages: vec![key(1)] }),
         (
             "send once",
@@ -372,7 +371,6 @@ const FIXTURES: &[(&str, &str)] = &[
     ("await schema", "012003040107"),
     ("discard staged", "011c08010000000000000000000000000198c5f205"),
     ("undo sends", "01210702677401620108020203"),
-    ("add sends", "012207026774016209000000"),
     ("set aside", "011201030401"),
     ("send once", "01130161fb581b00"),
     ("create temporary queue", "0115064f726465727302010133030a313037333734313832340137"),

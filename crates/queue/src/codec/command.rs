@@ -16,7 +16,7 @@ use super::remote::RemoteRecord;
 use super::replay::ReplayRecord;
 use super::topic::TopicRecord;
 use super::{Unreadable, read, write};
-use crate::{Blame, BodyId, ClientId, Command, GroupId, Once, QueueId, StageId};
+use crate::{Blame, BodyId, Command, GroupId, Once, QueueId, StageId};
 
 /// A variant is stored by its index, so new variants go at the end.
 #[derive(Debug, Serialize, Deserialize)]
@@ -165,13 +165,6 @@ pub(super) enum CommandRecord<'a> {
         stage: Option<u64>,
         rows: Vec<u32>,
     },
-    AddSends {
-        #[serde(borrow)]
-        xid: XidRecord<'a>,
-        client: u64,
-        #[serde(borrow)]
-        work: WorkRecord<'a>,
-    },
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -260,9 +253,6 @@ impl<'a> From<&'a Command> for CommandRecord<'a> {
                 R::StageBody { body: body.0, part: *part, bytes: Octets(bytes) }
             }
             Command::StageWork { stage, part, work } => R::StageWork { stage: stage.0, part: *part, work: work.into() },
-            Command::AddSends { xid, client, work } => {
-                R::AddSends { xid: xid.into(), client: client.0, work: work.into() }
-            }
             Command::UndoSends { xid, stage, rows } => R::UndoSends {
                 xid: xid.into(),
                 stage: stage.map(|stage| stage.0),
@@ -349,9 +339,6 @@ impl CommandRecord<'_> {
             }
             R::StageWork { stage, part, work } => {
                 Command::StageWork { stage: StageId(stage), part, work: work.into_work(source)? }
-            }
-            R::AddSends { xid, client, work } => {
-                Command::AddSends { xid: xid.into_xid()?, client: ClientId(client), work: work.into_work(source)? }
             }
             R::UndoSends { xid, stage, rows } => {
                 Command::UndoSends { xid: xid.into_xid()?, stage: stage.map(StageId), rows: rows.into_iter().collect() }

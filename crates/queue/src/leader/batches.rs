@@ -29,7 +29,7 @@ pub struct Batch {
     pub selector: Option<Selector>,
     /// As in [`super::Request::Receive`].
     pub passes_failed: bool,
-    /// If several messages are received, or any ahead, so many ids are reserved for each (Q40).
+    /// If several messages are received, so many ids are reserved for each (Q40).
     pub ids_per_message: u32,
 }
 
@@ -99,8 +99,7 @@ impl Manager {
             }
             next = (permit, (key, reading));
         }
-        let is_ahead = || self.branches.get(id).is_some_and(|branch| branch.consumer.is_ahead);
-        if limits.ids_per_message > 0 && (batch.len() > 1 || is_ahead()) {
+        if batch.len() > 1 && limits.ids_per_message > 0 {
             let range = self.ordinals.reserve_message_ids(batch.len() as u32 * limits.ids_per_message);
             let branch = self.branches.get_mut(id).expect("only a live branch receives");
             branch.reserved_ids = range.map(|range| Box::new(ReservedIds::new(range)));

@@ -186,10 +186,6 @@ impl Manager {
         self.opening.get(name).copied()
     }
 
-    pub fn has_exclusive_reader(&self, queue: QueueId) -> bool {
-        self.exclusive.reader(queue).is_some()
-    }
-
     /// Whether any receive is waiting on the queue.
     pub fn has_waiting_receives(&self, queue: QueueId) -> bool {
         self.waiting.count(queue) > 0

@@ -12,7 +12,7 @@ use super::in_flight::Continuation;
 use super::limits::REQUEST_MESSAGES_MAX;
 use super::{Action, Manager, RequestRefused, Response};
 use crate::limits::SEND_ROWS_LEVEL;
-use crate::{Body, ClientId, Command, Work};
+use crate::{Body, Command};
 
 impl Manager {
     /// The discarded sends count towards quotas and the staging budget until the branch ends.
@@ -63,12 +63,6 @@ impl Manager {
         let command = Command::UndoSends { xid, stage: None, rows };
         self.in_flight.propose(cx.out, command, Continuation::Confirm { request: caller.request });
         Ok(None)
-    }
-
-    /// Adds carried sends to a local branch that is prepared (P263). Its commit follows in the same log.
-    pub fn add_sends(&mut self, xid: Xid, client: ClientId, work: Work, out: &mut Vec<Action>) {
-        let command = Command::AddSends { xid, client, work };
-        self.in_flight.propose(out, command, Continuation::Unstage { staged_charge: 0 });
     }
 
     /// Undoes sends of a local branch, which is active or prepared. Its commit follows in the same log.

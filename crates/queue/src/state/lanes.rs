@@ -12,7 +12,7 @@ use handfast_store::{Overlay, StoreError};
 use super::keys::{Key, KeyKind};
 use super::records;
 use crate::pending::{Lane, Pending, PendingPhase};
-use crate::{ClientId, Loads, QueueId, Sender, codec};
+use crate::{Loads, QueueId, Sender, codec};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PendingSends {
@@ -132,13 +132,6 @@ impl PendingSends {
                 None => return pending.xid.as_ref(),
             }
         }
-    }
-
-    /// The lane that every send to the queue takes while a branch of [`ClientId::UNKNOWN`] is prepared there (P262).
-    pub(super) fn lane_of_unknown_sender(&self, queue: QueueId) -> Option<Lane> {
-        let lane = Lane::of_client(queue, ClientId::UNKNOWN);
-        let mut numbers = self.unfinished.get(&(lane, None)).filter(|_| !is(Mutant::PassesCarriedSends))?.iter();
-        numbers.any(|number| self.all[number].sender.client == ClientId::UNKNOWN).then_some(lane)
     }
 
     pub(super) fn branches(&self) -> impl Iterator<Item = &Xid> {

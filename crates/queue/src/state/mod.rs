@@ -15,7 +15,6 @@ mod additions;
 mod arrivals;
 mod batches;
 mod branches;
-mod carried_sends;
 mod confirmations;
 mod copies;
 mod empty_ranges;
@@ -308,7 +307,6 @@ impl State {
             Command::StageBody { body, part, bytes } => Ok(self.apply_stage_body(overlay, body, part, &bytes)),
             Command::StageWork { stage, part, work } => Ok(self.apply_stage_work(overlay, stage, part, work)),
             Command::UndoSends { xid, stage, rows } => self.apply_undo_sends(overlay, &xid, stage, &rows).map(Ok),
-            Command::AddSends { xid, client, work } => self.apply_add_sends(overlay, &xid, client, work.sends).map(Ok),
             Command::DiscardStaged { stage, ids } => self.apply_discard_staged(overlay, stage, ids).map(Ok),
             Command::Unstage { stages, bodies } => self.apply_unstage(overlay, &stages, &bodies).map(Ok),
             Command::Commit { xid, work, hold } => self.apply_commit(overlay, now, &xid, work, hold),
@@ -404,7 +402,6 @@ impl State {
             | Command::Unstage { .. }
             | Command::DiscardStaged { .. }
             | Command::UndoSends { .. }
-            | Command::AddSends { .. }
             | Command::Release { .. }
             | Command::Return { .. }
             | Command::ReturnDelayed { .. }

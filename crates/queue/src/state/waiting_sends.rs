@@ -8,7 +8,7 @@ use super::lanes::PendingSends;
 use super::{State, records};
 use crate::limits::{INLINE_BODY_BYTES_MAX, PLACED_BYTES_MAX, SEND_ROWS_LEVEL};
 use crate::pending::{Lane, Pending, PendingPhase};
-use crate::{Body, ClientId, Load, Loads, OutgoingMessage, PendingCommand, QueueId, Work, codec};
+use crate::{Body, Load, Loads, OutgoingMessage, PendingCommand, QueueId, Sender, Work, codec};
 
 /// What a message counts for towards [`PLACED_BYTES_MAX`], besides its record.
 const PLACING_BYTES: usize = 1 << 10;
@@ -63,12 +63,11 @@ impl State {
         self.pending.put(overlay, number, pending);
     }
 
-    pub(super) fn lanes_of<'a>(&self, client: ClientId, sends: impl Iterator<Item = &'a OutgoingMessage>) -> Vec<Lane> {
+    fn lanes_of<'a>(&self, sender: Sender, sends: impl Iterator<Item = &'a OutgoingMessage>) -> Vec<Lane> {
         let (mut lanes, mut last) = (Vec::new(), None);
         for send in sends.filter(|send| is_ordered(send)) {
             if last.replace(send.queue) != Some(send.queue) {
-                lanes.push(Lane::of_client(send.queue, client));
-                lanes.extend(self.pending.lane_of_unknown_sender(send.queue));
+                lanes.push(Lane::of_client(send.queue, sender.client));
             }
             lanes.extend(self.key_of_send(send).map(|key| Lane::of_key(send.queue, key)));
         }
@@ -78,7 +77,7 @@ impl State {
     }
 
     /// The key by which its queue orders the message. That of a strict queue is empty.
-    pub fn key_of_send<'a>(&self, send: &'a OutgoingMessage) -> Option<&'a [u8]> {
+    pub(super) fn key_of_send<'a>(&self, send: &'a OutgoingMessage) -> Option<&'a [u8]> {
         match self.order_of(send.queue) {
             Order::Strict => Some(&[]),
             Order::Correlation if !send.properties.correlation_id.is_empty() => Some(&send.properties.correlation_id),
@@ -90,16 +89,15 @@ impl State {
     pub(super) fn may_wait(&self, xid: &Xid, sends: &[OutgoingMessage]) -> bool {
         let prepared = self.pending.of_branch(xid).map(|(number, pending)| (number, pending.sender));
         let own = prepared.or(self.sender.0.map(|(sender, _)| (self.pending.next_number(), sender)));
-        own.is_some_and(|(number, sender)| {
-            self.pending.must_wait(number, sender, &self.lanes_of(sender.client, sends.iter()))
-        }) || sends.iter().any(|send| self.pending.waiting_in(send.queue).next().is_some())
+        own.is_some_and(|(number, sender)| self.pending.must_wait(number, sender, &self.lanes_of(sender, sends.iter())))
+            || sends.iter().any(|send| self.pending.waiting_in(send.queue).next().is_some())
     }
 
     /// Makes later sends wait for the outcome of a branch that has just been prepared. An XA transaction manager reports
     /// no commit before this queue manager has applied it, so nothing waits for its branches.
     pub(super) fn note_prepared(&mut self, overlay: &mut Overlay<'_>, xid: &Xid, work: &[Work]) {
         let Some((sender, reports)) = self.sender.0 else { return };
-        let lanes = self.lanes_of(sender.client, work.iter().flat_map(|part| &part.sends));
+        let lanes = self.lanes_of(sender, work.iter().flat_map(|part| &part.sends));
         if !lanes.is_empty() {
             let passed_below = if xid.format_id == Xid::FORMAT_HANDFAST { 0 } else { u64::MAX };
             let phase = PendingPhase::Prepared { reports, passed_below };
@@ -130,7 +128,7 @@ impl State {
             Some((number, prepared)) => (number, prepared.sender, prepared.lanes),
             None => {
                 let Some((sender, _)) = self.sender.0 else { return };
-                (self.pending.next_number(), sender, self.lanes_of(sender.client, sends.iter()))
+                (self.pending.next_number(), sender, self.lanes_of(sender, sends.iter()))
             }
         };
         if !sends.iter().any(is_ordered) {

@@ -52,7 +52,6 @@ fn of_queue(command: &queue::Command) -> &'static str {
         Command::StageWork { .. } => "stage-work",
         Command::Unstage { .. } | Command::DiscardStaged { .. } => "unstage",
         Command::UndoSends { .. } => "undo-sends",
-        Command::AddSends { .. } => "add-sends",
         Command::Commit { .. } => "commit",
         Command::Prepare { .. } => "prepare",
         Command::CommitPrepared { .. } => "commit-prepared",

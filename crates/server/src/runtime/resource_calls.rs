@@ -117,7 +117,6 @@ fn name_of(request: &ResourceRequest) -> &'static str {
         ResourceRequest::CheckMarkers(_) => "check-markers",
         ResourceRequest::ReadSendRows { .. } => "read-send-rows",
         ResourceRequest::UndoSends { .. } => "undo-sends",
-        ResourceRequest::ReadCarried { .. } => "read-carried",
         ResourceRequest::Forget { .. } => "forget",
     }
 }

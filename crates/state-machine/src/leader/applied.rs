@@ -64,7 +64,7 @@ impl Leader {
             }
             (Continuation::Together { proposal, xid, hold }, Applied::Together { queue, coordinator: result }) => {
                 let how = match queue {
-                    Ok(queue::Done::Prepared) => self.deliveries.prepared(&xid),
+                    Ok(queue::Done::Prepared) => Resolved::Prepared,
                     // Held sends keep their position and stay locked (P10), so no receiver is woken yet.
                     Ok(queue::Done::Committed(_)) if hold => Resolved::Committed(Vec::new()),
                     Ok(queue::Done::Committed(places)) => Resolved::Committed(places),
@@ -78,9 +78,7 @@ impl Leader {
                 out.push(Action::Response { request, response: Ok(Response::Attached(attached)) });
                 Ok(())
             }
-            (Continuation::AttachMachine, Applied::Attach(_))
-            | (Continuation::Pending, Applied::Pending)
-            | (Continuation::Delivery, Applied::Locks) => Ok(()),
+            (Continuation::AttachMachine, Applied::Attach(_)) | (Continuation::Pending, Applied::Pending) => Ok(()),
             (Continuation::Access { request }, Applied::Access(result)) => {
                 self.access_applied(context, request, result, out)
             }

@@ -9,7 +9,6 @@ use handfast_queue::leader::{Ahead, Batch, Permit};
 use handfast_store::StoreError;
 
 use super::Leader;
-use crate::carried_row::CarryingKey;
 use crate::event::Action;
 use crate::request::{BegunAhead, Refusal, Response};
 use crate::state::local_branch;
@@ -22,13 +21,9 @@ impl Leader {
         caller: Caller,
         asked: (GlobalId, usize, Duration, bool),
         receive: (&QueueName, Batch),
-        carrying_key: Option<CarryingKey>,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         let begun = self.extend_chain(context, caller, asked, receive, out)?;
-        if let (Some(key), Ok(all)) = (carrying_key, &begun) {
-            all.iter().for_each(|one| self.log_delivery(context, caller.connection, one, key, out));
-        }
         self.shown.answered_with(caller.request, begun.iter().flatten().flat_map(|begun| &begun.received));
         out.push(Action::Response { request: caller.request, response: begun.map(Response::BegunAhead) });
         Ok(())
@@ -94,6 +89,6 @@ impl Leader {
             return self.abandon(context, id, out).map(|()| None);
         }
         let held = hold && self.hold_after_timeout(context, id, received[0].key.queue);
-        Ok(Some((BegunAhead { id, deadline, received, held, reserved_ids: self.manager.reserved_ids(&xid) }, bytes)))
+        Ok(Some((BegunAhead { id, deadline, received, held }, bytes)))
     }
 }

@@ -60,8 +60,6 @@ pub(super) enum Continuation {
     },
     /// Nobody waits for a command about pending sends.
     Pending,
-    /// Nor for the record of a logged delivery, or its deletion.
-    Delivery,
     /// A change of users or permissions, which the following [`Self::Configured`] concludes.
     Configuring,
     /// The last command of a `Configure` request, with its `own` continuation.

@@ -19,8 +19,6 @@ pub(super) struct Entries {
     in_flight: VecDeque<Filled>,
     /// The number of the open entry.
     number: u64,
-    /// The number of the last entry with a command that [`Command::may_refuse_prepares`], or 0.
-    last_refusing: u64,
 }
 
 /// The commands of an entry, with one continuation for each.
@@ -36,13 +34,7 @@ struct Filled {
 
 impl Entries {
     pub fn new() -> Entries {
-        Entries {
-            writer: BatchWriter::new(),
-            filling: Filled::default(),
-            in_flight: VecDeque::new(),
-            number: 1,
-            last_refusing: 0,
-        }
+        Entries { writer: BatchWriter::new(), filling: Filled::default(), in_flight: VecDeque::new(), number: 1 }
     }
 
     /// Adds a command to the open entry and returns the entry's size. `lingering` is set if no client waits for it.
@@ -51,9 +43,6 @@ impl Entries {
             None => lingering.filter(|_| self.filling.commands.is_empty()),
             Some(before) => lingering.map(|own| before.start..before.end.min(own.end)),
         };
-        if command.may_refuse_prepares() {
-            self.last_refusing = self.number;
-        }
         self.writer.push(&command);
         self.filling.commands.push(command);
         self.filling.continuations.push(continuation);
@@ -81,11 +70,6 @@ impl Entries {
 
     pub fn is_applied(&self, number: u64) -> bool {
         number < self.number - self.in_flight.len() as u64
-    }
-
-    /// Whether a prepare that the state accepts now is accepted behind all pending entries too (P261).
-    pub fn refuse_no_prepare(&self) -> bool {
-        self.is_applied(self.last_refusing)
     }
 
     pub fn in_flight(&self) -> usize {

@@ -10,12 +10,10 @@ use handfast_queue::leader::Resolved;
 use handfast_store::StoreError;
 
 use super::Leader;
-use super::carried::Carried;
 use super::continuation::Continuation;
 use super::rollbacks::Awaited;
 use crate::command::Command;
 use crate::event::Action;
-use crate::limits::CHAIN_LINGER;
 use crate::request::Refusal;
 use crate::state::local_branch;
 use crate::step_context::StepContext;
@@ -82,29 +80,14 @@ impl Leader {
             self.propose(context, Command::Coordinator(command), Continuation::Idle { proposal, xid }, out);
             return Ok(());
         }
-        if !prepare {
-            self.forget_delivery(context, id, out);
-        } else {
-            self.note_delegation(context, &command, &work);
-        }
         let queue = if prepare {
             queue::Command::Prepare { xid: xid.clone(), work }
         } else {
             queue::Command::Commit { xid: xid.clone(), work, hold }
         };
-        let carried = self.try_to_carry(context, &queue, &command)?;
         let together = Command::Together { queue, coordinator: command };
-        let continuation = Continuation::Together { proposal, xid, hold };
-        let Some(Carried { content }) = carried else {
-            self.propose(context, together, continuation, out);
-            return Ok(());
-        };
-        let before = self.linger.replace(CHAIN_LINGER);
-        self.propose(context, together, continuation, out);
-        self.linger = before;
-        let (StepContext { state, store, now, .. }, mut actions) = (context, Vec::new());
-        self.coordinator.carry((&state.coordinator, store, now), (proposal, id), content, &mut actions);
-        self.carry_coordinator(context, actions, None, out)
+        self.propose(context, together, Continuation::Together { proposal, xid, hold }, out);
+        Ok(())
     }
 
     /// Proposes the outcome of a delegated transaction. After a rollback, its messages are blamed for the cause that its
@@ -117,27 +100,20 @@ impl Leader {
         (id, outcome): (GlobalId, Outcome),
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
-        // No epoch may find logged locks of a concluded transaction, or a restored one without its key.
-        let is_restored = self.deliveries.is_restored(id);
-        if !is_restored {
-            self.forget_locks(context, id, out);
-        }
+        // This comes first, so that no epoch finds logged locks of a concluded transaction.
+        self.forget_locks(context, id, out);
         let rolled_back = (outcome == Outcome::RolledBack).then(|| Box::new((id, self.coordinator.blame_of(id))));
         let xid = local_branch(id);
         let continuation = Continuation::Coordinator { proposal, rolled_back };
         self.propose(context, Command::Coordinator(command), continuation, out);
-        if is_restored {
-            self.forget_delivery(context, id, out);
-        }
         if outcome != Outcome::Committed {
             return Ok(());
         }
-        let unapplied_source = self.deliveries.note_commit(id);
         if self.entries.due().is_some() {
             let queues = &context.state.queue;
             let received = queues.branch(&xid).into_iter().flat_map(|branch| &branch.receives);
-            let awaited = (received.map(|key| key.queue).chain(unapplied_source))
-                .filter_map(|queue| queues.queue(queue))
+            let awaited = received
+                .filter_map(|key| queues.queue(key.queue))
                 .filter(|it| queues.has_order(it.id) || it.settings.limits_consumers());
             self.lingering_queues.extend(awaited.map(|record| record.id));
         }

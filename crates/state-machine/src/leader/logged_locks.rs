@@ -6,7 +6,7 @@ use handfast_coordinator as coordinator;
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{GlobalId, RequestId, ResourceName};
 use handfast_queue::{MessageKey, leader};
-use handfast_store::{Overlay, StoreError};
+use handfast_store::StoreError;
 
 use super::Leader;
 use super::continuation::Continuation;
@@ -39,7 +39,6 @@ impl Leader {
         resource: ResourceName,
         out: &mut Vec<Action>,
     ) {
-        self.forget_delivery(context, id, out);
         if !is(Mutant::ForgetsLocks) {
             self.logging.insert(id, Logging { resource, parts: 0, applied: 0 });
             self.log_locks(context, id, &self.manager.locks_of(&local_branch(id)), out);
@@ -52,7 +51,7 @@ impl Leader {
             let (part, resource) = (logging.parts, logging.resource.clone());
             logging.parts += 1;
             self.coordinator.keep_marker(id, true);
-            let command = Command::KeepLocks(Box::new(LoggedLocks { id, part, resource, messages, carrying: None }));
+            let command = Command::KeepLocks(Box::new(LoggedLocks { id, part, resource, messages }));
             self.append(context, command, Continuation::KeepLocks { id, part }, out);
         }
     }
@@ -106,7 +105,6 @@ impl Leader {
     /// Deletes the transaction's records. That must precede the next receive of their messages, and follow the command
     /// that dead-letters them.
     pub(super) fn forget_locks(&mut self, context: StepContext<'_>, id: GlobalId, out: &mut Vec<Action>) {
-        self.forget_delivery(context, id, out);
         if let Some(Logging { parts: parts @ 1.., .. }) = self.logging.remove(&id) {
             self.append(context, Command::ForgetLocks { id, parts }, Continuation::ForgetLocks { id }, out);
         }
@@ -115,11 +113,7 @@ impl Leader {
     /// Resumes the transactions that earlier epochs have left with logged locks, as rollbacks that await their check.
     pub(super) fn resume_locks(&mut self, context: StepContext<'_>, out: &mut Vec<Action>) -> Result<(), StoreError> {
         let StepContext { state, store, now, .. } = context;
-        for records in LoggedLocks::read_all(&Overlay::new(store))?.chunk_by(|one, next| one.id == next.id) {
-            if records[0].carrying.is_some() {
-                self.resume_delivery(context, records[0].clone(), out);
-                continue;
-            }
+        for records in LoggedLocks::read_all(store)?.chunk_by(|one, next| one.id == next.id) {
             let LoggedLocks { id, part, resource, .. } = records.last().expect("no chunk is empty");
             self.logging.insert(*id, Logging { resource: resource.clone(), parts: part + 1, applied: part + 1 });
             let mut actions = Vec::new();

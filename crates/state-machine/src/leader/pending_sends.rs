@@ -64,7 +64,7 @@ impl Leader {
 
     /// Also returns whether the sender's session reports the branch's commit before it sends again (P213). The sends of
     /// dependents count as those of the owner. The rows of an outbox have no sender.
-    pub(super) fn sender_of_branch(&self, xid: &Xid) -> Option<(Sender, bool)> {
+    fn sender_of_branch(&self, xid: &Xid) -> Option<(Sender, bool)> {
         let first = self.manager.sender_in(xid)?;
         let Some(id) = local_id(xid) else { return Some((first, false)) };
         if self.is_outbox_batch(id) {
@@ -76,9 +76,7 @@ impl Leader {
 
     /// Follows a client's report. If that has not decided the transaction, the session's next sends must wait (P213).
     pub(super) fn note_report(&mut self, context: StepContext<'_>, id: GlobalId, out: &mut Vec<Action>) {
-        let is_expected =
-            || context.state.queue.pending().expects_report(&local_branch(id)) || self.deliveries.is_unapplied(id);
-        if self.coordinator.is_unconcluded(id) && is_expected() {
+        if self.coordinator.is_unconcluded(id) && context.state.queue.pending().expects_report(&local_branch(id)) {
             self.propose_pending(context, PendingCommand::Doubt { xid: local_branch(id) }, Some(CHAIN_LINGER), out);
         }
     }

@@ -22,15 +22,7 @@ fn with_head(mut world: World) -> (World, GlobalId) {
 }
 
 fn request(after: GlobalId, transactions: usize, batch: Batch) -> Request {
-    Request::BeginAhead {
-        after,
-        transactions,
-        timeout: Duration::ZERO,
-        queue: queue("orders"),
-        batch,
-        hold: false,
-        carrying_key: None,
-    }
+    Request::BeginAhead { after, transactions, timeout: Duration::ZERO, queue: queue("orders"), batch, hold: false }
 }
 
 /// Returns each new transaction with its bodies.

@@ -5,7 +5,6 @@
 
 mod abandoned;
 mod audit;
-mod carried;
 mod chains;
 mod cluster;
 mod codec;

@@ -18,7 +18,7 @@ use crate::world::{CONNECTION, World, message, queue, resource};
 
 /// Asks to commit, and expects that the last resource is told to decide.
 fn delegate(world: &mut World, id: GlobalId) {
-    let go = Response::Go { verifies: false, probe: None, check: None, carried: None };
+    let go = Response::Go { verifies: false, probe: None, check: None };
     assert_eq!(world.coordinator(Request::Commit { id, votes: Votes::default() }), Ok(go));
 }
 

@@ -343,7 +343,6 @@ fn of_machine(things: &Things) -> Vec<Row> {
                 queue: queue("orders"),
                 batch: leader::Batch::of(1),
                 hold: false,
-                carrying_key: None,
             },
             Q_ONLY,
         ),

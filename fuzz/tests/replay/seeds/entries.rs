@@ -28,8 +28,7 @@ pub fn seeds() -> Vec<Seed> {
     let coordinators = coordinator_commands().into_iter().map(Command::Coordinator);
     let gap = Gap { start: Timestamp(7), millis: 9 };
     let messages = vec![MessageKey { queue: QueueId(1), priority_level: 4, sequence: 2 }];
-    let locks =
-        LoggedLocks { id: id(), part: 0, resource: ResourceName::new("ledger").unwrap(), messages, carrying: None };
+    let locks = LoggedLocks { id: id(), part: 0, resource: ResourceName::new("ledger").unwrap(), messages };
     let batches = [
         ("machine", batch(machine_commands())),
         ("queues", batch(queues.collect())),

@@ -149,7 +149,7 @@ fn asks() -> Vec<(&'static str, Ask)> {
             "receive_many",
             Ask::ReceiveMany(v1::ReceiveMany {
                 queue: queue.clone(),
-                begin: Some(v1::Begin { timeout_ms: 60_000, ..v1::Begin::default() }),
+                begin: Some(v1::Begin { timeout_ms: 60_000, after: String::new(), hold: false }),
                 max: 100,
                 order_key: Bytes::from_static(b"customer-7"),
                 ..v1::ReceiveMany::default()
@@ -159,7 +159,7 @@ fn asks() -> Vec<(&'static str, Ask)> {
             "receive_ahead",
             Ask::ReceiveMany(v1::ReceiveMany {
                 queue: queue.clone(),
-                begin: Some(v1::Begin { timeout_ms: 60_000, after: gtrid.clone(), ..v1::Begin::default() }),
+                begin: Some(v1::Begin { timeout_ms: 60_000, after: gtrid.clone(), hold: false }),
                 max: 1,
                 transactions: 32,
                 ..v1::ReceiveMany::default()
@@ -238,7 +238,7 @@ fn asks() -> Vec<(&'static str, Ask)> {
         ("recover", Ask::BranchRecover(v1::BranchRecover { after: Some(xid()), limit: 100 })),
         ("show_dead", Ask::ShowDeadLetter(v1::ShowDeadLetter { id: message_id() })),
         ("return_dead", Ask::ReturnDeadLetters(v1::ReturnDeadLetters { ids: vec![message_id()], to: Some(queue) })),
-        ("begin", Ask::Begin(v1::Begin { timeout_ms: 60_000, ..v1::Begin::default() })),
+        ("begin", Ask::Begin(v1::Begin { timeout_ms: 60_000, after: String::new(), hold: false })),
         ("export", Ask::ExportTransaction(v1::ExportTransaction { gtrid: gtrid.clone() })),
         ("join_transaction", Ask::JoinTransaction(v1::JoinTransaction { token: format!("hft_{}", "07".repeat(56)) })),
         ("finish", Ask::FinishDependent(v1::FinishDependent { gtrid: gtrid.clone(), dependent: 1, prepared: vec![] })),

@@ -80,12 +80,9 @@ impl World {
         let invariants = self.server.node.check_invariants();
         require(invariants.is_ok(), "A17", || format!("{invariants:?}"))?;
         let shipments = self.server.messages(names::shipments().as_str());
-        self.check_later_sends(&shipments)?;
-        let labels = shipments.iter().filter_map(|it| it.properties.label.split_once(' '));
-        let mut sent: Effects = labels.map(|(number, id)| effect(number, id.parse().expect("it is an id"))).collect();
+        let labels = shipments.iter().map(|it| it.properties.label.split_once(' ').expect("it has two words"));
+        let sent: Effects = labels.map(|(number, id)| effect(number, id.parse().expect("it is an id"))).collect();
         let rows: Effects = self.database.rows().map(|it| effect(&it.order, it.id)).collect();
-        let shipped = sent.clone();
-        sent.extend(rows.iter().filter(|(_, id)| self.is_silent(*id)));
         if let Some((number, id)) = rows.iter().find(|row| !sent.contains(row)) {
             return Err(Violation { property: "A1", fact: format!("{id} has stored row {number}, and rolled back") });
         }
@@ -101,7 +98,7 @@ impl World {
         if !self.is_careless {
             self.check_order("rows", &rows)?;
         }
-        self.check_order("sends", &shipped)?;
+        self.check_order("sends", &sent)?;
         let committed_ahead = sent.iter().filter(|(_, id)| self.attempts[id].after.is_some()).count();
         Ok(Reached { committed_ahead, ..self.reached })
     }

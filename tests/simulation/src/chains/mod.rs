@@ -2,7 +2,6 @@
 //! paused, cut off and killed. Meanwhile requests, responses and commits are late or lost, the database loses power or
 //! is down, and the server crashes.
 
-mod carried;
 mod checks;
 mod worker;
 
@@ -19,7 +18,6 @@ use handfast_state_machine::{Event, Request, Response};
 use handfast_test_requests::new_resource;
 use handfast_wal::disk::SplitMix64;
 
-use self::carried::Carrying;
 use self::worker::Worker;
 use crate::database::OrderRow;
 use crate::delivery::Violation;
@@ -37,7 +35,7 @@ const MESSAGES: u8 = 30;
 const KEYS: u8 = 5;
 /// The work of these messages always fails.
 const BAD: [u8; 2] = [6, 17];
-const STEPS: usize = 2_500;
+const STEPS: u64 = 2_500;
 /// After the last fault, one worker has this many rounds for the remaining messages.
 const ROUNDS_MAX: u64 = 3_000;
 /// A recall takes 1 s, and its fence may wait 5 s after a failed call.
@@ -55,9 +53,6 @@ pub struct Reached {
     pub committed_late: usize,
     /// Commits at the database that have met a `rolled_back` row.
     pub fenced_out: usize,
-    /// Commit requests whose `Go` had a carried row, and those rows that a later epoch has read.
-    pub carried: usize,
-    pub recovered: usize,
 }
 
 /// What the simulator knows of a transaction.
@@ -93,8 +88,6 @@ struct World {
     has_faults: bool,
     /// Most transactions write send rows, and make a send that a savepoint undoes (P250).
     has_savepoints: bool,
-    /// Set if the workers request each commit in its turn, and let the database carry the sends (P261).
-    carrying: Option<Carrying>,
     produced: u8,
     resource: Resource,
     database: Database,
@@ -117,17 +110,9 @@ pub fn play_with_savepoints(seed: u64) -> Result<Reached, Violation> {
     play_in(World { has_savepoints: true, ..World::new(seed, Mutant::None) })
 }
 
-pub fn play_carrying(seed: u64) -> Result<Reached, Violation> {
-    // These seeds have PostgreSQL, each kind of order, and no careless worker.
-    let world = World::new(15 * seed, Mutant::None);
-    play_in(World { carrying: Some(Carrying::default()), has_savepoints: seed % 3 == 0, ..world })
-}
-
 fn play_in(mut world: World) -> Result<Reached, Violation> {
-    // Only a chain that has run for a while carries sends.
-    let factor = if world.carrying.is_some() { 4 } else { 1 };
-    let fault_one_in = factor * [50, 100, 200][world.draw(3)];
-    for _ in 0..factor * STEPS {
+    let fault_one_in = [50, 100, 200][world.draw(3)];
+    for _ in 0..STEPS {
         if world.draw(fault_one_in) == 0 {
             world.fault()?;
         } else {
@@ -154,7 +139,6 @@ impl World {
             is_careless: seed % 5 == 4,
             has_faults: true,
             has_savepoints: false,
-            carrying: None,
             produced: 0,
             random,
             resource: new_resource(names::ledger(), kind, "", 1),
@@ -213,8 +197,6 @@ impl World {
         let (worker, commit, call) =
             (self.draw(self.workers.len()), self.draw(self.commits.len()), self.draw(self.calls.running.len()));
         match self.draw(100) {
-            // The log lags, so that a crash loses the delegations of several workers.
-            70..=75 if self.carrying.is_some() => self.step_carrying(worker),
             0..=27 => self.work(worker),
             28..=47 => self.deliver_request(worker),
             48..=67 => self.take_response(worker),
@@ -224,14 +206,13 @@ impl World {
             90..=95 => self.calls.respond(&mut self.server, self.now, &mut self.random),
             96 => self.produce(KEYS),
             97 if self.is_down => self.is_down = false,
-            _ => self.pass(Duration::from_millis(if self.carrying.is_some() { 2 } else { 10 })),
+            _ => self.pass(Duration::from_millis(10)),
         }
     }
 
     fn fault(&mut self) -> Result<(), Violation> {
         let worker = self.draw(self.workers.len());
         match self.draw(20) {
-            14..=18 if self.carrying.is_some() => self.restart(),
             0..=1 => self.disconnect(worker),
             2..=3 => self.kill(worker),
             4..=6 => self.restart(),
@@ -284,9 +265,6 @@ impl World {
                         self.note_receive(one.id, after.replace(one.id), &one.received)?;
                     }
                 }
-                Ok(Response::Coordinator(coordinator::Response::Go { carried: Some(row), .. })) => {
-                    self.note_carried_row(row.0, row.2);
-                }
                 _ => {}
             }
         }
@@ -306,7 +284,7 @@ impl World {
     }
 
     fn has_send_rows(&self, id: GlobalId) -> bool {
-        self.has_savepoints && !self.is_silent(id) && !self.attempts[&id].is_local() && !id.sequence.is_multiple_of(4)
+        self.has_savepoints && !self.attempts[&id].is_local() && !id.sequence.is_multiple_of(4)
     }
 
     /// Inserts the marker and the rows of a transaction. Returns `None` if that waits for a lock.
@@ -338,9 +316,6 @@ impl World {
         let mut workers = self.workers.iter_mut();
         let is_connected = workers.any(|worker| worker.end_commit(id, has_committed));
         self.reached.committed_late += usize::from(has_committed && !is_connected);
-        if has_committed && self.has_faults && self.has_carried_row(id) && self.draw(4) == 0 {
-            self.restart();
-        }
     }
 
     /// Runs the next statement of a call, unless it waits for a lock.
@@ -355,7 +330,6 @@ impl World {
             _ => false,
         };
         let response = match &call.request {
-            &ResourceRequest::ReadCarried { id } => Some(self.read_carried_row(id)),
             ResourceRequest::Fence { id } if is_skipped(id) => Some(ResourceResponse::Fenced(Outcome::RolledBack)),
             _ => self.database.execute(call),
         };

@@ -207,8 +207,8 @@ impl World {
 
     fn receive_ahead(&mut self, at: usize, after: GlobalId) {
         let (timeout, queue, batch) = (TRANSACTION_TIMEOUT, names::orders(), self.batch());
-        let (transactions, carrying_key) = (1 + self.draw(DEPTH), self.carrying_key());
-        let request = Request::BeginAhead { after, transactions, timeout, queue, batch, hold: false, carrying_key };
+        let request =
+            Request::BeginAhead { after, transactions: 1 + self.draw(DEPTH), timeout, queue, batch, hold: false };
         let worker = &mut self.workers[at];
         worker.asked_at = worker.connection.map(|_| self.now);
         worker.send(Purpose::Receive { after: Some(after) }, request);
@@ -218,7 +218,7 @@ impl World {
     fn next_to_prepare(&self, at: usize) -> Option<usize> {
         let chain = &self.workers[at].chain;
         let place = chain.iter().position(|link| link.stage == Stage::Received)?;
-        (!self.attempts[&chain[place].id].is_local() && self.carrying.is_none()).then_some(place)
+        (!self.attempts[&chain[place].id].is_local()).then_some(place)
     }
 
     /// Makes the first request of a transaction.
@@ -245,7 +245,6 @@ impl World {
         let joining = (!attempt.is_local() && !self.joins_early).then(|| self.resource.clone());
         let mut votes = Votes { joining, ..Votes::default() };
         let mut messages: Vec<NewMessage> = attempt.messages.iter().map(shipment).collect();
-        self.adapt_to_carrying(id, &mut messages);
         if self.has_send_rows(id) {
             // No message has this number, and the database gets no send row for it.
             messages.push(shipment(&MESSAGES));

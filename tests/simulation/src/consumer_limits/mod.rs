@@ -114,15 +114,9 @@ impl World {
                 let sequence = self.model.messages.keys().nth(which).copied().unwrap_or_default();
                 Request::Queue(leader::Request::ReceiveAt { xid, queue, place: (LEVEL, sequence) })
             }
-            (2, Transaction::Local(after)) => Request::BeginAhead {
-                after,
-                transactions: 2,
-                timeout: TIMEOUT,
-                queue,
-                batch,
-                hold: false,
-                carrying_key: None,
-            },
+            (2, Transaction::Local(after)) => {
+                Request::BeginAhead { after, transactions: 2, timeout: TIMEOUT, queue, batch, hold: false }
+            }
             (..5, _) => Request::Queue(receive_request(Some(xid), queue, wait)),
             _ => {
                 receive.only = LABELS[self.below(LABELS.len())];

@@ -82,7 +82,6 @@ impl Database {
             | ResourceRequest::CommitMany { .. }
             | ResourceRequest::Abort { .. }
             | ResourceRequest::UndoSends { .. }
-            | ResourceRequest::ReadCarried { .. }
             | ResourceRequest::Forget { .. } => {
                 self.refuse(caller, "a database is prepared by its client");
             }

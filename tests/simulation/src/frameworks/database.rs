@@ -60,10 +60,6 @@ impl Database {
         self.live.orders.iter()
     }
 
-    pub fn state_of(&self, id: GlobalId) -> MarkerState {
-        self.live.marker_state(id, self.is_open(id))
-    }
-
     pub fn is_open(&self, id: GlobalId) -> bool {
         let has = |found: &Transaction| found.anchors.contains(&id) || found.markers.iter().any(|(it, _)| *it == id);
         self.open.values().any(has)

@@ -49,7 +49,6 @@ pub fn asked_of_queues(request: &ResourceRequest) -> Option<Request> {
         | ResourceRequest::ListMarkers { .. }
         | ResourceRequest::ClearMarkers { .. }
         | ResourceRequest::ReadSendRows { .. }
-        | ResourceRequest::ReadCarried { .. }
         | ResourceRequest::CheckMarkers(_) => {
             return None;
         }

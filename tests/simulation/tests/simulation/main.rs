@@ -2,7 +2,6 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
-mod carried;
 mod catches;
 mod chains;
 mod clocks;

@@ -266,13 +266,6 @@ const RULES: &[(&str, &str, &[&str])] = &[
     ),
     ("P253", "a read finds the marker row alone, and drops every send", &["clears-send-rows-early"]),
     ("P254", "the second `within` of a database transaction overtakes the first", &["passes-while-rows-are-read"]),
-    ("P261", "a crash returns a message whose row is stored", &["carries-unlogged"]),
-    ("P261", "a new epoch orders the two by their ids, and a payment precedes its order", &["carries-beside-key"]),
-    ("P262", "a new epoch returns a message whose row is stored", &["forgets-deliveries"]),
-    ("P262", "a later send passes one that only the database knows", &["passes-carried-sends"]),
-    ("P263", "the message is consumed without its sends", &["drops-carried-sends"]),
-    ("P263", "a second crash repeats them", &["adds-carried-again"]),
-    ("P264", "a user of the database sends with the worker's permissions", &["opens-others-row"]),
     (
         "S47",
         "whoever is on the network path reads the rows and the password",

@@ -8,12 +8,11 @@ use crate::Repository;
 const PAGE: &str = "docs/internals/dependencies.md";
 
 /// The third-party crates that a state machine may use. `jiff` is used for parsing and calendar arithmetic only.
-const DETERMINISTIC: [&str; 14] = [
+const DETERMINISTIC: [&str; 13] = [
     "base64",
     "bincode",
     "bytes",
     "bytesize",
-    "chacha20poly1305",
     "crc32c",
     "hex",
     "jiff",

@@ -42,7 +42,6 @@ impl World {
             Command::StageWork { stage, part, work } => {
                 format!("StageWork {} part {part} {}", ordinal(stage.0), self.show_work(work))
             }
-            Command::AddSends { work, .. } => format!("AddSends {}", work.sends.len()),
             Command::UndoSends { rows, .. } => format!("UndoSends rows {rows:?}"),
             Command::DiscardStaged { stage, ids } => format!("DiscardStaged {} sends {}", ordinal(stage.0), ids.len()),
             Command::Unstage { stages, bodies } => {

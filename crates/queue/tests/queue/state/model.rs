@@ -115,9 +115,7 @@ impl Model {
             Command::Send { producer, sends } => self.send(producer, sends),
             Command::StageBody { body, part, bytes } => self.stage_body(body, part, &bytes),
             Command::StageWork { stage, part, work } => self.stage_work(stage, part, work),
-            Command::DiscardStaged { .. } | Command::UndoSends { .. } | Command::AddSends { .. } => {
-                unreachable!("the simulation covers it")
-            }
+            Command::DiscardStaged { .. } | Command::UndoSends { .. } => unreachable!("the simulation covers it"),
             Command::Unstage { stages, bodies } => Ok(self.unstage(&stages, &bodies)),
             Command::Commit { xid, work, hold } => self.commit(&xid, work, hold),
             Command::Prepare { xid, work } => self.prepare(xid, work),

@@ -8,11 +8,11 @@ use handfast_protocol::limits::{
 use handfast_protocol::{MessageId, QueueName, Selector, check_order_key};
 use handfast_queue::leader::{self, Batch, Blocked, KeyView, MoveTarget, Received};
 use handfast_queue::{BodyId, MessageKey, QueueId};
-use handfast_state_machine::{CarryingKey, Request};
+use handfast_state_machine::Request;
 use handfast_wire::{Malformed, encode_class, encode_options, v1};
 
 use super::branches::{required_transaction, transaction};
-use super::transactions::{secret, timeout_of};
+use super::transactions::timeout_of;
 
 /// The maximum number of messages that one peek returns.
 const PEEK_MAX: usize = 1000;
@@ -62,7 +62,7 @@ pub fn receive_many(wire: v1::ReceiveMany) -> Result<Request, Malformed> {
     if order_key.is_some() && selector.is_some() {
         return Err(Malformed::KeyAndSelector);
     }
-    if ids_per_message > IDS_PER_MESSAGE_MAX || ids_per_message > 0 && begin.is_none() {
+    if ids_per_message > IDS_PER_MESSAGE_MAX || ids_per_message > 0 && (begin.is_none() || transactions > 0) {
         return Err(Malformed::ReservedIds);
     }
     let takes_any = order_key.is_none() && selector.is_none();
@@ -75,8 +75,7 @@ pub fn receive_many(wire: v1::ReceiveMany) -> Result<Request, Malformed> {
                 batch.bytes_max = batch.bytes_max.min(bytes_max as usize);
             }
             let (after, timeout) = (begin.after.parse()?, Duration::from_millis(begin.timeout_ms));
-            let carrying_key = begin.carries.then(|| CarryingKey(secret()));
-            Request::BeginAhead { after, transactions, timeout, queue, batch, hold: begin.hold, carrying_key }
+            Request::BeginAhead { after, transactions, timeout, queue, batch, hold: begin.hold }
         }
         _ if transactions > 0 || bytes_max > 0 => return Err(Malformed::ReceiveAhead),
         None => Request::Queue(leader::Request::ReceiveMany { xid: required_transaction(within)?, queue, wait, batch }),

@@ -24,11 +24,15 @@ pub fn reply(response: Response) -> v1::Reply {
             begun: Some(encode_begun(id, deadline, held)),
             ..encode_received(*message)
         })),
-        Response::BegunMany { id, deadline, received, held, reserved_ids } => {
-            Wire::ReceivedMany(encode_begun_batch(BegunAhead { id, deadline, received, held, reserved_ids }))
-        }
+        Response::BegunMany { id, deadline, received, held, reserved_ids } => Wire::ReceivedMany(v1::ReceivedMany {
+            reserved_ids: reserved_ids
+                .map(|ids| v1::MessageIds { first: ids.first.to_string(), count: ids.count.into() }),
+            ..encode_batch(received, Some(encode_begun(id, deadline, held)))
+        }),
         Response::BegunAhead(all) => {
-            Wire::ReceivedAhead(v1::ReceivedAhead { transactions: all.into_iter().map(encode_begun_batch).collect() })
+            let encode =
+                |one: BegunAhead| encode_batch(one.received, Some(encode_begun(one.id, one.deadline, one.held)));
+            Wire::ReceivedAhead(v1::ReceivedAhead { transactions: all.into_iter().map(encode).collect() })
         }
         Response::Audit(page) => Wire::AuditPage(page.into()),
         Response::Directory(response) => directory::encode_response(*response),
@@ -46,13 +50,6 @@ pub fn reply(response: Response) -> v1::Reply {
         Response::Remote(response) => remotes::encode_response(response),
     };
     v1::Reply { answer: Some(response) }
-}
-
-fn encode_begun_batch(BegunAhead { id, deadline, received, held, reserved_ids }: BegunAhead) -> v1::ReceivedMany {
-    v1::ReceivedMany {
-        reserved_ids: reserved_ids.map(|ids| v1::MessageIds { first: ids.first.to_string(), count: ids.count.into() }),
-        ..encode_batch(received, Some(encode_begun(id, deadline, held)))
-    }
 }
 
 fn encode_queue_response(response: leader::Response) -> Wire {

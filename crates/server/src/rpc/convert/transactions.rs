@@ -24,11 +24,7 @@ pub fn begin(wire: &v1::Begin) -> Result<coordinator::Request, Malformed> {
 
 /// The timeout of a transaction that follows no other.
 pub fn timeout_of(wire: &v1::Begin) -> Result<Duration, Malformed> {
-    if wire.after.is_empty() && !wire.carries {
-        Ok(Duration::from_millis(wire.timeout_ms))
-    } else {
-        Err(Malformed::ReceiveAhead)
-    }
+    if wire.after.is_empty() { Ok(Duration::from_millis(wire.timeout_ms)) } else { Err(Malformed::ReceiveAhead) }
 }
 
 pub fn enlist(wire: v1::Enlist) -> Result<coordinator::Request, Malformed> {
@@ -52,15 +48,11 @@ fn anchor(v1::Anchor { slot, token }: &v1::Anchor) -> Option<Anchor> {
     Some(Anchor { slot: *slot, token: number })
 }
 
-/// Draws a secret for a request, because the state machine has no randomness.
-pub fn secret<const N: usize>() -> [u8; N] {
-    let mut secret = [0; N];
-    getrandom::fill(&mut secret).expect("the system has supplied random bytes since the server started");
-    secret
-}
-
+/// Draws the token's secret, because the state machine has no randomness.
 pub fn export(wire: &v1::ExportTransaction) -> Result<coordinator::Request, Malformed> {
-    Ok(coordinator::Request::Export { token: Token { id: wire.gtrid.parse()?, secret: secret() } })
+    let mut token = Token { id: wire.gtrid.parse()?, secret: Default::default() };
+    getrandom::fill(&mut token.secret).expect("the system has supplied random bytes since the server started");
+    Ok(coordinator::Request::Export { token })
 }
 
 pub fn join(wire: &v1::JoinTransaction) -> coordinator::Request {
@@ -160,15 +152,10 @@ pub fn encode_response(response: coordinator::Response) -> Wire {
             dependent,
             remaining_ms: milliseconds(remaining),
         }),
-        Response::Go { verifies, probe, check, carried } => {
+        Response::Go { verifies, probe, check } => {
             let probe =
                 probe.as_deref().and_then(|(id, resource)| databases::of(resource.kind)?.join_probe(resource, *id));
-            let insert = carried.as_deref().map(|(id, resource, content)| {
-                let insert = databases::of(resource.kind).and_then(|it| it.insert_carried(resource, *id, content));
-                insert.expect("the leader lets only such a database carry sends")
-            });
-            let sql = probe.into_iter().chain(check_sql(check.as_deref())).chain(insert).collect();
-            Wire::Go(v1::Go { verifies, sql })
+            Wire::Go(v1::Go { verifies, sql: probe.into_iter().chain(check_sql(check.as_deref())).collect() })
         }
         Response::Outcome(outcome) => Wire::Outcome(encode_outcome(outcome)),
         Response::Unnotified { outcome, branches } => Wire::Outcome(encode_unnotified(outcome, branches)),

@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: df5a7eb4b325696d9330b080a346e9997cbc9633541a55b201e5381b2de37666
+// Digest of its definitions: 5604eb0da42ee0ea20258e176b0d52db7495140c43d4d3e36f2fcc31400c6fdf
 package handfast;
 
 /** The fields of the protocol's messages, and the values of its enums. */
@@ -116,7 +116,6 @@ final class Wire {
         Field.Number TIMEOUT_MS = new Field.Number(1);
         Field.Text AFTER = new Field.Text(2);
         Field.Flag HOLD = new Field.Flag(3);
-        Field.Flag CARRIES = new Field.Flag(4);
     }
 
     interface Receive {
