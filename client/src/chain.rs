@@ -57,7 +57,7 @@ pub struct Chain {
 
 impl Handfast {
     /// Returns a consumer of `queue` that begins up to `prefetch` transactions ahead, from 0 to 64. `options` cannot
-    /// have a key.
+    /// have a key. With a selector, it receives nothing ahead.
     pub fn chain(&self, queue: &str, options: ReceiveOptions, prefetch: usize) -> Result<Chain, RequestError> {
         options.validate(true)?;
         if prefetch > PREFETCH_MAX {

@@ -80,7 +80,7 @@ impl Prefetch {
 
     /// Asks for more transactions if that is due, without waiting for them. Returns whether it has asked.
     pub async fn ask(&mut self, head: GlobalId, options: &ReceiveOptions) -> bool {
-        if !self.wants_more() {
+        if !self.wants_more() || options.selector.is_some() {
             return false;
         }
         let session = &self.handfast.session;

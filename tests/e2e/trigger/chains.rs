@@ -107,3 +107,19 @@ async fn a_chain_keeps_the_order_over_a_rollback_and_hoards_nothing() {
     chain.close().await.unwrap();
     assert_eq!(shipments(&server), orders(60));
 }
+
+#[tokio::test]
+async fn a_chain_with_a_selector_receives_no_other_message() {
+    let server = with_queues("2");
+    let handfast = Handfast::connect(&server.url()).await.unwrap();
+    let labels = ["mine", "other", "other", "other"].repeat(10);
+    handfast.send_batch("orders", labels.iter().map(|it| Message::text(*it).label(*it)).collect()).await.unwrap();
+    let options = ReceiveOptions::new().selector("JMSType = 'mine'".parse().unwrap());
+    let mut chain = handfast.chain("orders", options, 8).unwrap();
+    while let Some((transaction, received)) = chain.receive().await.unwrap() {
+        assert_eq!(received[0].text().unwrap(), "mine");
+        chain.commit(transaction).await.unwrap();
+    }
+    chain.close().await.unwrap();
+    assert_eq!(server.queue("orders")["messages"], 30);
+}
